@@ -29,7 +29,8 @@ pub fn escaped(text: &str) -> Cow<'_, str> {
     shown.into()
 }
 
-/// Several lines, or JSON, with `\u001b` for ESC. JSON stays JSON.
+/// Several lines, or JSON, with `\u001b` for ESC. JSON stays JSON. CI runners execute `##[…]` anywhere in a line, so that is
+/// escaped too.
 pub fn escaped_lines(text: &str) -> String {
     let mut shown = String::with_capacity(text.len());
     for character in text.chars() {
@@ -39,6 +40,9 @@ pub fn escaped_lines(text: &str) -> String {
         }
     }
     shown
+        .replace("##[", r"#\u0023[")
+        .replace("##vso[", r"#\u0023vso[")
+        .replace("##teamcity[", r"#\u0023teamcity[")
 }
 
 #[cfg(test)]
@@ -52,6 +56,17 @@ mod tests {
         assert!(!shown.replace('\n', "").contains(is_invisible), "{shown}");
         let read: serde_json::Value = serde_json::from_str(&shown).unwrap();
         assert_eq!(read, value);
+    }
+
+    #[test]
+    fn commands_of_ci_runners_stay_text() {
+        let text = "a ###[error]b ##vso[task.complete]";
+        let shown = escaped_lines(&serde_json::to_string(text).unwrap());
+        assert!(
+            !shown.contains("##[") && !shown.contains("##vso["),
+            "{shown}"
+        );
+        assert_eq!(serde_json::from_str::<String>(&shown).unwrap(), text);
     }
 
     #[test]

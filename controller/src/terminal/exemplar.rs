@@ -3,8 +3,12 @@
 use std::collections::BTreeSet;
 
 use ombre_plan::outcomes::{Ending, Exemplar, Remark};
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
 use super::escaped;
+
+/// Clients choose their IDs. Without other punctuation, none can become a link or a command in a log.
+const NOT_IN_IDS: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'=');
 
 /// One line for each endpoint and result.
 pub(crate) fn lines(exemplars: &[Exemplar]) -> Vec<String> {
@@ -72,7 +76,7 @@ fn line(exemplar: &Exemplar) -> String {
     }
     for (name, id) in [("request id", request_id), ("trace", trace_id)] {
         if !id.is_empty() {
-            text = format!("{text}, {name} {id}");
+            text = format!("{text}, {name} {}", utf8_percent_encode(id, NOT_IN_IDS));
         }
     }
     escaped(&text).into_owned()
@@ -115,6 +119,20 @@ mod tests {
         assert_eq!(
             lines(&exemplars[..2]),
             ["failed: POST /users/ann@example.com/cart -> 500"]
+        );
+    }
+
+    #[test]
+    fn id_is_neither_a_link_nor_a_command() {
+        let exemplar = Exemplar {
+            request_id: "##[error]a-1".to_owned(),
+            trace_id: "https://a.test".to_owned(),
+            ..failed("/", 500, Ending::ServerError)
+        };
+        let expected = "request id %23%23%5Berror%5Da-1, trace https%3A%2F%2Fa%2Etest";
+        assert_eq!(
+            line(&exemplar),
+            format!("failed: POST / -> 500, {expected}")
         );
     }
 

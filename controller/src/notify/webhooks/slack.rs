@@ -201,7 +201,7 @@ mod tests {
         assert_eq!(text["type"], "plain_text");
         assert_eq!(
             text["text"],
-            "failed: GET /users/* -&gt; 500, request id &lt;!channel&gt;"
+            "failed: GET /users/* -&gt; 500, request id %3C%21channel%3E"
         );
     }
 
