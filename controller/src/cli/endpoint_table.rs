@@ -3,7 +3,7 @@
 use std::fmt::Display;
 
 use console::truncate_str;
-use ombre_release::evidence::{EndpointTable, Sides};
+use ombre_release::evidence::{EndpointRow, EndpointTable, Sides};
 
 use super::table::{optional, table};
 use crate::terminal::escaped;
@@ -12,7 +12,7 @@ use crate::terminal::escaped;
 const ID_WIDTH: usize = 12;
 const NARROWEST_ENDPOINT: usize = 24;
 
-/// The heading, a line for each row, and one for the omitted rows. Long paths are cut to fit `width`.
+/// The heading, a line for each row, and the footnotes. Long paths are cut to fit `width`.
 pub(super) fn lines(endpoints: &EndpointTable, width: usize) -> Vec<String> {
     let mut rows = cells(endpoints);
     let widest = table(&rows)
@@ -34,7 +34,7 @@ pub(super) fn lines(endpoints: &EndpointTable, width: usize) -> Vec<String> {
     table(&rows)
         .lines()
         .map(str::to_owned)
-        .chain(omitted(endpoints))
+        .chain(footnotes(endpoints))
         .collect()
 }
 
@@ -52,7 +52,7 @@ pub(super) fn markdown(paragraphs: &[String], endpoints: &EndpointTable) -> Stri
         .iter()
         .map(|it| literal(it.trim()))
         .chain([rows.join("\n")])
-        .chain(omitted(endpoints));
+        .chain(footnotes(endpoints));
     blocks.map(|block| block + "\n\n").collect()
 }
 
@@ -100,13 +100,21 @@ fn cells(endpoints: &EndpointTable) -> Vec<[String; 5]> {
                     users,
                     failed,
                     latency,
-                    row.difference.clone().unwrap_or_default(),
+                    difference(row),
                 ]
             });
     [heading.map(str::to_owned)]
         .into_iter()
         .chain(rows)
         .collect()
+}
+
+fn difference(row: &EndpointRow) -> String {
+    let text = row.difference.clone().unwrap_or_default();
+    match row.affected {
+        Some(Sides { candidate, stable }) => format!("{text} ({candidate} / {stable} users)"),
+        None => text,
+    }
 }
 
 /// A column of `candidate / stable`, with the slashes in line.
@@ -122,8 +130,12 @@ fn pairs<T, D: Display>(
     values.map(move |it| format!("{:>width$} / {}", show(it.candidate), show(it.stable)))
 }
 
-fn omitted(endpoints: &EndpointTable) -> Option<String> {
-    (endpoints.omitted > 0).then(|| format!("and {} more", endpoints.omitted))
+fn footnotes(endpoints: &EndpointTable) -> impl Iterator<Item = String> {
+    let omitted = (endpoints.omitted > 0).then(|| format!("and {} more", endpoints.omitted));
+    let sampled = endpoints
+        .is_sampled
+        .then(|| "busy endpoints show a sample of their recent users".to_owned());
+    omitted.into_iter().chain(sampled)
 }
 
 fn literal(text: &str) -> String {
@@ -166,6 +178,20 @@ mod tests {
             markdown.contains(r"| GET /\<b\>\|\[a\](b)\*\\u{1b}\[2J\\u{a} | 4 / 118 |"),
             "{markdown}"
         );
+    }
+
+    #[test]
+    fn difference_has_its_users_and_a_sample_is_marked() {
+        let mut table = with_path("POST /pay");
+        table.is_sampled = true;
+        table.rows[0].difference = Some("got 403".to_owned());
+        table.rows[0].affected = Some(Sides {
+            candidate: 4,
+            stable: 0,
+        });
+        let lines = lines(&table, 200);
+        assert!(lines[1].ends_with("got 403 (4 / 0 users)"), "{lines:?}");
+        assert!(lines[2].contains("a sample"), "{lines:?}");
     }
 
     #[test]

@@ -141,9 +141,9 @@ function Attention({ text }: { text: string }) {
   );
 }
 
-/** The requests that led to the last rollback, which may be that of an earlier build. */
+/** The requests that led to the last rollback of the newest build. */
 function LastFailures({ history }: { history: HistoryEntry[] }) {
-  const entry = history.find((entry) => detailOf(entry).exemplars);
+  const entry = history.find((entry) => detailOf(entry).exemplars || entry.kind === "begun");
   const exemplars = entry && detailOf(entry).exemplars;
   return exemplars ? (
     <Card title="Sample failures before the last rollback" aside={<Time at={entry.at} />}>

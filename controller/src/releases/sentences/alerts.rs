@@ -54,10 +54,10 @@ pub(in crate::releases) fn alert(
             command("resume")
         ),
         Alert::StableFailed(_) => format!(
-            "{candidate} is failing, and {stable} also fails when it receives traffic: fix {stable}, then run {rollback}"
+            "{candidate} is failing, and {stable} also fails when it receives traffic: check what both depend on, and run {rollback} once {stable} is healthy"
         ),
         Alert::TakenBack => format!(
-            "{candidate} is failing, but its rollback was reverted because {stable} performed worse: fix {stable}, then run {rollback}"
+            "{candidate} is failing, but its rollback was reverted because {stable} performed worse: check what both depend on, and run {rollback} once {stable} is healthy"
         ),
         // Who reads it late approves no other step.
         Alert::NeedsApproval => format!(

@@ -152,7 +152,7 @@ pub(in crate::releases) fn failed(slots: &Slots, count: Count) -> String {
 
 pub(in crate::releases) fn failing(service: &str, slots: &Slots, count: Count) -> String {
     format!(
-        "{}, and a stable build is not rolled back automatically: release a fix, or run `{}`",
+        "{}, and a stable build is not rolled back automatically: if its dependencies are healthy, release a fix, or run `{}`",
         failed(slots, count),
         undo_line(service, slots)
     )

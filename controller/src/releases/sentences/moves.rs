@@ -13,6 +13,7 @@ use ombre_release::machine::{
     TestVerdict, Transition,
 };
 use ombre_release::triggers::Trigger;
+use ombre_release::verdict::Rule;
 
 use super::alerts::aborted;
 use super::evidence::Evidence;
@@ -182,6 +183,12 @@ impl MoveContext<'_> {
             settings: &member.spec.settings,
         };
         match assessment {
+            Assessment::Quiet(_)
+                if member.rule() == Some(Rule::MoreUsers)
+                    && let Some(doubt) = verdict::open_doubt(member) =>
+            {
+                Some(format!("more users are needed to settle a doubt: {doubt}"))
+            }
             Assessment::Quiet(_) => verdict::stable_fault(member).or_else(|| evidence.in_favour()),
             Assessment::Unknown(_) | Assessment::Idle => None,
             Assessment::Fired(_) if is_unreachable(&proposal.after) => Some(format!(
@@ -193,6 +200,25 @@ impl MoveContext<'_> {
                 Some(evidence.against(None))
             }
         }
+    }
+
+    /// The end of a suspicion, which is no recovery while a doubt remains.
+    fn resumed(&self, proposal: &Proposal) -> String {
+        let (candidate, share) = (&proposal.attempt.candidate, proposal.after.phase.share());
+        if let Some(doubt) = self.member.and_then(verdict::open_doubt) {
+            return format!("{candidate} continues at {share}, with a doubt: {doubt}");
+        }
+        let was_shared = proposal
+            .before
+            .as_ref()
+            .is_some_and(|it| it.shared_fault.is_some());
+        let fault = self.member.and_then(verdict::stable_fault);
+        let reason = match &fault {
+            Some(fault) => fault,
+            None if was_shared => "the fault of both builds is over",
+            None => "no breach for 30s",
+        };
+        format!("{candidate} recovered at {share}: {reason}")
     }
 
     /// What happened, and why: `v2 rolled back from 20%: 92% of 90 requests to v2 ..`.
@@ -242,9 +268,7 @@ impl MoveContext<'_> {
             (Some(Phase::Suspect { .. }), Phase::Stable { .. } | Phase::Ramping { .. })
                 if from == to && matches!(proposal.event, Some(Event::Judged { .. })) =>
             {
-                let fault = self.member.and_then(verdict::stable_fault);
-                let reason = fault.as_deref().unwrap_or("no breach for 30s");
-                return format!("{candidate} recovered at {to}: {reason}");
+                return self.resumed(proposal);
             }
             (_, Phase::Suspect { .. }) => format!("{candidate} is unhealthy at {to}"),
             (_, Phase::Probing { .. }) => format!(

@@ -51,10 +51,17 @@ pub(in crate::releases) fn next(
 ) -> String {
     let action = action(member, holds, confirmed, around);
     match member.time_left() {
-        Some(left) if !member.terms.is_return => {
+        _ if member.terms.is_return => action,
+        Some(left) if member.is_deadline_paused() => {
+            format!(
+                "{action} (the deadline is paused, with {} left)",
+                span(left)
+            )
+        }
+        Some(left) => {
             format!("{action} ({} until the deadline)", span(left))
         }
-        _ => action,
+        None => action,
     }
 }
 

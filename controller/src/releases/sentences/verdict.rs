@@ -220,6 +220,14 @@ pub(super) fn doubt(member: &Member) -> Option<String> {
     affected(finding, member).or_else(|| Some(findings::finding(finding, member.names())))
 }
 
+/// The same, if a finding keeps the build from passing.
+pub(super) fn open_doubt(member: &Member) -> Option<String> {
+    let mut findings = member.judgement.as_ref()?.findings.iter();
+    findings
+        .any(|it| it.level > Level::Clear)
+        .then(|| doubt(member))?
+}
+
 /// What to do if the split may have caused a rollback, and not the build.
 pub(super) fn split_sessions(release: &Release) -> Option<String> {
     let cause = match release.record.split_sessions? {

@@ -49,6 +49,18 @@ impl Member {
             && recent.lost().ratio() <= self.judge.error_limit()
     }
 
+    /// Whether neither version has failed or delayed more than a few of its newest requests.
+    #[must_use]
+    pub fn are_both_well(&self, now: Moment) -> bool {
+        let recent = self.judge.recent(now, None);
+        let limits = self.spec.settings.limits;
+        self.is_stable_well(now)
+            && [recent.candidate, recent.stable].iter().all(|it| {
+                Count::from(it.error_counts()).ratio() <= self.judge.error_limit()
+                    && Count::from(it.slow_counts()).ratio() <= limits.slow
+            })
+    }
+
     /// Whether open pages should leave the stable version. `None` while its requests do not tell.
     pub(crate) fn suspends_pins(&self, now: Moment) -> Option<bool> {
         let is_out = match self.has_all_users() {

@@ -61,6 +61,12 @@ impl Member {
         (ramps && !self.release.promoted).then_some(Millis::new(left))
     }
 
+    /// Whether time does not count towards the deadline now, because the release waits.
+    #[must_use]
+    pub fn is_deadline_paused(&self) -> bool {
+        self.clock.time != Time::Running
+    }
+
     /// The time until the schedule has the next step. Each step gets time in proportion to the users that the next one
     /// adds, as far as that leaves every later step its `hold`.
     #[must_use]

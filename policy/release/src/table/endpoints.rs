@@ -31,6 +31,9 @@ pub struct EndpointTable {
     pub samples: Vec<Exemplar>,
     /// What limits this evidence.
     pub warnings: Vec<String>,
+    /// Whether some endpoint has more users than are kept, so that their number is that of a sample.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_sampled: bool,
 }
 
 /// One endpoint. On a busy service, the counts are those of a sample of its users.
@@ -49,6 +52,9 @@ pub struct EndpointRow {
     pub p95_ms: Sides<Option<u64>>,
     /// How the candidate is worse there, such as `got 403`.
     pub difference: Option<String>,
+    /// The users who got that answer, unless `failed` counts it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub affected: Option<Sides<u64>>,
 }
 
 /// An endpoint where a finding's answer is more common at the candidate.
@@ -85,6 +91,14 @@ impl Entry {
             .find(|(answer, _)| answer.measure(limits) == measure)
     }
 
+    fn affected(&self, measure: Measure, limits: &RatioLimits) -> Option<Sides<u64>> {
+        let (answer, _) = self
+            .excess(measure, limits)
+            .filter(|_| measure != Measure::Failed)?;
+        let users = self.users(answer);
+        Some(Sides::of(|side| users[side].hits))
+    }
+
     fn failed(&self, side: Side) -> u64 {
         self.totals
             .count(side, |it| it.is_failure() || it == Answer::GraphqlErrors)
@@ -119,6 +133,7 @@ impl Table {
                 endpoint: self.words.mask(endpoint),
                 users: Sides::of(|side| entry.visitors.identified(side) as u64),
                 requests: entry.totals.requests,
+                affected: finding.and_then(|it| entry.affected(it.measure, limits)),
                 failed: Sides::of(|side| entry.failed(side)),
                 p95_ms: Sides::of(|side| Some(entry.latency[side].quantile(0.95)?.ceil() as u64)),
                 difference: finding
@@ -127,6 +142,7 @@ impl Table {
             });
         EndpointTable {
             rows: rows.collect(),
+            is_sampled: self.rows(&[]).any(|(.., entry)| entry.visitors.is_sampled),
             omitted,
             ..EndpointTable::default()
         }

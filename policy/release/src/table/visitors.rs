@@ -22,6 +22,8 @@ pub(super) struct Visitors {
     /// When the last round ended, and the number of users since.
     pub(super) round: Moment,
     in_round: usize,
+    /// Whether it has dropped users.
+    pub(super) is_sampled: bool,
     /// The first few users. All newly minted ones are `None`, because they may be one client without cookies.
     first: Vec<Option<u32>>,
 }
@@ -92,6 +94,7 @@ impl Visitors {
             let users = &mut self.users[side];
             // A version without traffic keeps its last users.
             if users.len() > ROUND && users.values().any(|it| it.seen > self.round) {
+                self.is_sampled = true;
                 let is_rare = users.values().filter(|it| it.has_failed()).count() <= RARE;
                 users.retain(|_, it| it.seen > self.round || is_rare && it.has_failed());
             }

@@ -101,6 +101,11 @@ fn table_has_one_row_for_a_path_with_names() {
     assert_eq!(rows[0].endpoint, "GET /*/invoices");
     assert_eq!(rows[0].difference.as_deref(), Some("got 404"));
     assert!(
+        rows[0]
+            .affected
+            .is_some_and(|it| it.candidate >= 4 && it.stable == 0)
+    );
+    assert!(
         rows[1].difference.is_none()
             && (20..25).contains(&rows[1].p95_ms.stable.expect("a latency")),
         "{rows:?}"

@@ -116,6 +116,28 @@ fn quiet_service_gets_its_build() {
 }
 
 #[test]
+fn outage_of_a_database_is_blamed_on_neither_build() {
+    let outage = Fault::new(Target::Shared, Errors(100), 60).lasting(40);
+    let trace = expect(&shop(TRAFFIC, &[RELEASE], &[outage]), &[0], 400);
+    assert!(says(&trace, "the fault of both builds is over"));
+    assert!(!says(&trace, "--undo") && !says(&trace, "fix build r1"));
+}
+
+#[test]
+fn step_that_gathers_evidence_says_so() {
+    let traffic = Traffic {
+        rate: 3.0,
+        ..TRAFFIC
+    };
+    let trace = expect(
+        &shop(traffic, &[RELEASE], &[Fault::new(R2, Checkout(403), 0)]),
+        &[2],
+        30,
+    );
+    assert!(says(&trace, "more users are needed to settle a doubt"));
+}
+
+#[test]
 fn restart_of_home_excuses_no_broken_build() {
     for breaks_at in [0, 110] {
         expect(&restart_of_home_beside_a_broken_build(breaks_at), &[2], 450);
