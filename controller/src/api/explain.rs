@@ -8,7 +8,7 @@ use axum::extract::rejection::BytesRejection;
 use axum::{Extension, Json};
 use ombre_language::explain::{Explanation, Question, explain_routed, read_trace};
 use ombre_plan::active::{ActivePlan, ApplyError};
-use ombre_plan::document::{Kind, Revision, seal};
+use ombre_plan::document::{Kind, seal};
 use ombre_plan::targeting::KnownClient;
 use ombre_release::duration::Moment;
 use serde::{Deserialize, Serialize};
@@ -80,8 +80,8 @@ pub async fn explain(
     let question = question.map_err(|error| ApiError::bad_request(error.to_string()))?;
     let published = app.publisher.documents().subscribe(Kind::Policy);
     let document = published.borrow().clone().ok_or_else(ApiError::no_policy)?;
-    let now = (document.bytes.clone(), question.clone());
-    let explained = spawn_blocking(move || answer(&now.0, None, &now.1)).await?;
+    let asked = question.clone();
+    let explained = spawn_blocking(move || answer(&document.bytes, &asked)).await?;
     let mut explanation = explained.map_err(|error| ApiError::internal(&error))?;
     if explanation.service.is_none()
         && let Some(at) = request.at
@@ -94,9 +94,8 @@ pub async fn explain(
     if let Some(service) = &explanation.service {
         principal.check_service(service)?;
         if let Some(at) = request.at {
-            let (decisions, note, doubts) = decisions_at(&app, service.clone(), at).await?;
-            let explained =
-                spawn_blocking(move || answer(&document.bytes, Some(&decisions), &question));
+            let (document, note, doubts) = document_at(&app, service.clone(), at).await?;
+            let explained = spawn_blocking(move || answer(&document, &question));
             let explained = explained.await?;
             explanation = explained.map_err(|error| ApiError::internal(&error))?;
             explanation.add_step("at", note);
@@ -109,43 +108,37 @@ pub async fn explain(
     }))
 }
 
-/// The decisions of a past time as a document, what they are based on, and why they may be wrong.
-async fn decisions_at(
+/// The policy document of a past time, what it is based on, and why it may be wrong.
+async fn document_at(
     app: &App,
     service: String,
     at: Moment,
 ) -> Result<(Vec<u8>, String, Vec<String>), ApiError> {
     let active = app.active()?;
-    let mut releases = active.compiled.policy.releases();
-    let attempt = releases.remove(&service).map(|spec| spec.attempt);
+    let (compiled, revision) = (Arc::clone(&active.compiled), active.revision);
     let past = QUERIES.run(app, move |store| {
-        store.read(|store| Past::of(store, &service, attempt, at))
+        store.read(|store| Past::of(store, &service, compiled, at))
     });
     let Past {
+        compiled,
         deciders,
         note,
         doubts,
     } = past.await?;
-    let decided = active.compiled.decide(&deciders, at);
-    // Newer than those in the policy's document, or they would be ignored.
-    let revision = Revision::new(active.decisions_revision.get().saturating_add(1));
-    let body = decided.table.encode();
-    let document = seal(Kind::Decisions, revision, active.revision, &body);
-    Ok((document, note, doubts))
+    let body = spawn_blocking(move || compiled.plan.encode(&compiled.decide(&deciders, at).table));
+    Ok((
+        seal(Kind::Policy, revision, revision, &body.await?),
+        note,
+        doubts,
+    ))
 }
 
 /// Decides by the very bytes that the filters run. The policy document contains the decisions too: it is sealed again
 /// when they change.
-fn answer(
-    policy: &[u8],
-    decisions: Option<&[u8]>,
-    asked: &Asked,
-) -> Result<Explanation, ApplyError> {
+fn answer(policy: &[u8], asked: &Asked) -> Result<Explanation, ApplyError> {
     let mut active = ActivePlan::default();
     active.apply(policy)?;
-    if let Some(decisions) = decisions {
-        active.apply(decisions)?;
-    }
+
     Ok(explain_routed(
         active.snapshot(),
         &asked.question,

@@ -1,14 +1,18 @@
-//! What decided about a request at a past time: the shares and overrides that the history has, under today's policy.
+//! What decided about a request at a past time: the builds, shares and overrides that the history has, under today's policy.
+
+use std::sync::Arc;
 
 use ombre_api::history::HistoryEvent;
 use ombre_language::decisions::{CandidateDecision, Overrides, OverridesPatch};
+use ombre_language::policy::SlotTables;
 use ombre_plan::share::Share;
+use ombre_release::builds::{BuildCommand, BuildRequest, Slots};
 use ombre_release::duration::Moment;
 use ombre_release::fleet::Attempt;
 use ombre_release::machine::Release;
 use serde_json::json;
 
-use crate::policies::compiled::Deciders;
+use crate::policies::compiled::{Compiled, Deciders};
 use crate::releases::state_after;
 use crate::store::{EntryKind, HistoryEntry, HistoryQuery, Store, StoreError};
 use crate::timestamp::short;
@@ -18,6 +22,8 @@ const PAGE: u32 = 1000;
 
 /// Who decided then, and what that is based on.
 pub(super) struct Past {
+    /// Today's policy with the builds of that time.
+    pub(super) compiled: Arc<Compiled>,
     pub(super) deciders: Deciders,
     pub(super) note: String,
     /// Why the answer may be wrong.
@@ -25,11 +31,11 @@ pub(super) struct Past {
 }
 
 impl Past {
-    /// What the history has of a service at this time. `attempt` is what today's policy releases.
+    /// What the history has of a service at this time.
     pub(super) fn of(
         store: &Store,
         service: &str,
-        attempt: Option<Attempt>,
+        mut compiled: Arc<Compiled>,
         at: Moment,
     ) -> Result<Self, StoreError> {
         let (mut before, mut edited) = (Vec::new(), None);
@@ -60,7 +66,14 @@ impl Past {
                 "the history has no record of `{service}` at that time"
             ));
         }
-        let release = before.iter().find_map(release_of);
+        let mut release = before.iter().find_map(release_of);
+        if let Some(slots) = slots_after(&before, &compiled, service) {
+            release = release.filter(|_| slots.serial().is_some());
+            let mut tables = compiled.slots.clone();
+            tables.builds.insert(service.to_owned(), slots);
+            compiled = Arc::new(compiled.replanned(&tables));
+        }
+        let attempt = compiled.policy.release_of(service).map(|it| it.attempt);
         let released = before.iter().find_map(attempt_of);
         let decision = match (release, attempt) {
             (Some(release), Some(attempt)) => {
@@ -93,6 +106,7 @@ impl Past {
             format!("the policy was edited at {edited} or later, and this is the current version")
         }));
         Ok(Self {
+            compiled,
             deciders: Deciders {
                 releases: decision.into_iter().collect(),
                 overrides,
@@ -102,6 +116,53 @@ impl Past {
             doubts,
         })
     }
+}
+
+/// The slots of a service after these entries, which are the newest first. `None` if it has no slots.
+fn slots_after(entries: &[HistoryEntry], compiled: &Compiled, service: &str) -> Option<Slots> {
+    let mut stable = compiled.policy.slots_of(service, &SlotTables::default())?;
+    let mut candidate = None;
+    for entry in entries.iter().rev() {
+        match entry.event() {
+            Some(HistoryEvent::Begun { attempt, .. }) => candidate = attempt.read(),
+            Some(HistoryEvent::Build {
+                command,
+                slot,
+                build,
+            }) if command == "stable" => {
+                stable = stable
+                    .with_stable(&slot, build.as_deref(), entry.at)
+                    .unwrap_or(stable);
+                candidate = None;
+            }
+            // The entry names the slot that users have left.
+            Some(HistoryEvent::Build { command, slot, .. })
+                if command == "undo" && slot == stable.stable.name =>
+            {
+                stable = stable.with_stable(&stable.spare.name, stable.previous(), entry.at)?;
+                candidate = None;
+            }
+            _ => {}
+        }
+    }
+    let Some(Attempt {
+        candidate,
+        build_id: Some(build),
+        ..
+    }) = candidate
+    else {
+        return Some(stable);
+    };
+    let request = BuildRequest {
+        command: BuildCommand::Release {
+            build,
+            slot: Some(candidate),
+        },
+        owner: String::new(),
+        retry: true,
+        force: true,
+    };
+    stable.after(&request, None, entries.first()?.at).ok()?
 }
 
 /// What a release of that time decides about the candidate of today's policy, and why that is not certain. `released` is what

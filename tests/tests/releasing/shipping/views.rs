@@ -32,6 +32,60 @@ fn token(user: u32) -> String {
 }
 
 #[tokio::test]
+async fn past_request_is_explained_by_the_build_of_its_time() -> Result<()> {
+    let test = async |stack: &mut Stack| {
+        let explain = async |user: u32, at: &str| {
+            let line = format!("explain /shop/a -H x-user-id:{user}{at}");
+            let text = output(ombre(stack, &line)?, stack).await?;
+            anyhow::Ok(["first", "second"].map(|it| text.contains(&format!("b-{it}"))))
+        };
+        run(stack, "release shop --build b-first", 0, "is the candidate").await?;
+        prints(stack, &["status", "shop"], "v2 50%").await?;
+        let mut then = Vec::new();
+        for user in 0..8 {
+            then.push(explain(user, "").await?);
+        }
+        ensure!(
+            then.contains(&[true, false]) && then.contains(&[false, false]),
+            "{then:?}"
+        );
+        let now = Command::new("date")
+            .args(["--utc", "+%FT%T.%3NZ"])
+            .output()?
+            .stdout;
+        let at = format!(" --at {}", String::from_utf8(now)?.trim());
+
+        run(stack, "rollback shop --force --reason test", 0, "").await?;
+        run(stack, "release shop --build b-first --wait", 2, "failed").await?;
+        run(
+            stack,
+            "release shop --build b-second --force --slot v2",
+            0,
+            "is the candidate",
+        )
+        .await?;
+        for (user, expected) in (0..).zip(then) {
+            ensure!(explain(user, &at).await? == expected, "user {user}");
+        }
+        Ok(())
+    };
+    setup("5m").run(test).await
+}
+
+#[tokio::test]
+async fn deadline_is_shown_as_paused_during_a_wait() -> Result<()> {
+    let test = async |stack: &mut Stack| {
+        let _load = traffic(stack)?;
+        run(stack, "release shop --build r2", 0, "is the candidate").await?;
+        prints(stack, &["status", "shop"], "until the deadline").await?;
+        run(stack, "pause shop --reason test", 0, "").await?;
+        prints(stack, &["status", "shop"], "the deadline is paused").await?;
+        Ok(())
+    };
+    setup("5m").run(test).await
+}
+
+#[tokio::test]
 async fn verdict_names_its_endpoints_and_keeps_their_rows() -> Result<()> {
     let test = async |stack: &mut Stack| {
         let usual = |path: &str, _| Conduct::Status(if path.contains("refs") { 401 } else { 200 });
