@@ -72,9 +72,13 @@ impl Controller {
     /// # Errors
     /// When it ends or does not answer in time.
     pub async fn healthy(&mut self) -> Result<()> {
+        self.healthy_within(SOON).await
+    }
+
+    pub(crate) async fn healthy_within(&mut self, deadline: Duration) -> Result<()> {
         let url = format!("http://{}/healthz", self.address());
         let Self { process, http, .. } = self;
-        let asked = eventually(SOON, "the controller is healthy", async || {
+        let asked = eventually(deadline, "the controller is healthy", async || {
             let answer = http.get(&url).timeout(Duration::from_secs(1)).send().await;
             if process.ended()?.is_some() {
                 return Ok(());

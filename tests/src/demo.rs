@@ -174,20 +174,24 @@ impl Demo {
 
     /// Waits until a request is decided by the demo's policy.
     async fn ready(&mut self) -> Result<()> {
-        self.controller.healthy().await?;
-        self.envoy.ready().await?;
+        // On a starved machine, compiling the filter can take minutes. Each wait ends when its process does.
+        self.controller.healthy_within(Duration::MAX).await?;
+        self.envoy.ready_within(Duration::MAX).await?;
         if let Some(several) = &mut self.several {
             let dir = self.policy.parent().unwrap_or(Path::new("."));
             several.join(&mut self.envoy, &self.controller, dir).await?;
         }
         let address = self.envoy.address();
         let probe = Ask::get("/shop/cart");
-        let decided = eventually(SOON, "the policy is active in Envoy", async || {
+        let decided = eventually(Duration::MAX, "the policy is active in Envoy", async || {
+            if let Err(ended) = self.envoy.check().and(self.controller.check()) {
+                return Ok(Err(ended));
+            }
             let answer = ask(address, &probe).await?;
             ensure!(answer.decision("route").is_some(), "it is not yet");
-            Ok(())
+            Ok(Ok(()))
         })
-        .await;
+        .await?;
         decided.with_context(|| self.logs())
     }
 

@@ -41,7 +41,9 @@ pub(super) struct Tour {
     dir: PathBuf,
     /// Each with the request that waits for its effect.
     pressed: mpsc::Receiver<(Button, oneshot::Sender<()>)>,
-    jobs: Vec<Process>,
+    /// Each with its build.
+    jobs: Vec<(String, Process)>,
+    job_states: watch::Sender<String>,
 }
 
 #[derive(Debug, Deserialize)]
@@ -95,7 +97,9 @@ impl Tour {
             let guard = newest.borrow().clone();
             Json(json!({ "seconds": clients.record(), "guard": guard }))
         };
+        let (job_states, states) = watch::channel(String::new());
         let router = Router::new()
+            .route("/jobs", get(async move || states.borrow().clone()))
             .route("/", get(page).post(press))
             .route("/log", get(jobs))
             .route("/v2", get(v2))
@@ -108,6 +112,7 @@ impl Tour {
             dir: dir.to_owned(),
             pressed,
             jobs: Vec::new(),
+            job_states,
         })
     }
 
@@ -161,6 +166,22 @@ impl Tour {
             // The page may have been closed.
             done.send(()).ok();
         }
+        self.show_jobs()
+    }
+
+    fn show_jobs(&mut self) -> Result<()> {
+        let mut states = Vec::new();
+        for (build, job) in &mut self.jobs {
+            let state = match job.ended()?.map(|it| it.code()) {
+                None => "is in progress",
+                Some(Some(0)) => "was promoted",
+                Some(Some(2)) => "was not promoted",
+                Some(Some(3)) => "has stalled",
+                Some(_) => "has failed",
+            };
+            states.push(format!("{build} {state}"));
+        }
+        self.job_states.send_replace(states.join("; "));
         Ok(())
     }
 
@@ -180,12 +201,8 @@ impl Tour {
         let build = format!("{kind}-{}", self.jobs.len() + 1);
         let mut job = controller.cli(&["release", "shop", "--build", &build])?;
         job.args(options).arg("--").arg(self.dir.join("deploy"));
-        self.jobs.push(Process::start(
-            "ombre release",
-            job,
-            &self.dir.join(LOG),
-            Group::Shared,
-        )?);
+        let process = Process::start("ombre release", job, &self.dir.join(LOG), Group::Shared)?;
+        self.jobs.push((build, process));
         Ok(())
     }
 }
