@@ -184,7 +184,12 @@ impl Demo {
         let address = self.envoy.address();
         let probe = Ask::get("/shop/cart");
         let decided = eventually(Duration::MAX, "the policy is active in Envoy", async || {
-            if let Err(ended) = self.envoy.check().and(self.controller.check()) {
+            if let Err(ended) = self
+                .envoy
+                .process()
+                .check()
+                .and(self.controller.process().check())
+            {
                 return Ok(Err(ended));
             }
             let answer = ask(address, &probe).await?;

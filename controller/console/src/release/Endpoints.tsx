@@ -13,7 +13,7 @@ export function Endpoints({ service }: { service: string }) {
   const { data } = useResource<"endpoints">(`services/${service}/endpoints`, { every: 2000, events: service });
   const [isExpanded, setExpanded] = useState(false);
   if (!data?.rows.length) return null;
-  const { builds, rows, omitted, warnings } = data;
+  const { builds, rows, omitted, warnings, is_sampled } = data;
   const shown = isExpanded ? rows : rows.slice(0, FIRST_ROWS);
   return (
     <Card title="Endpoints" aside={<Pair {...builds} />}>
@@ -23,10 +23,16 @@ export function Endpoints({ service }: { service: string }) {
         </p>
       ))}
       <Table label="List of endpoints" columns={COLUMNS}>
-        {shown.map(({ endpoint, difference, users, requests, failed, p95_ms }) => (
+        {shown.map(({ endpoint, difference, affected, users, requests, failed, p95_ms }) => (
           <tr>
             <th scope="row">
               <code>{endpoint}</code> {difference && <Badge tone="bad">{difference}</Badge>}
+              {affected && (
+                <small>
+                  {" "}
+                  <Pair {...affected} /> users
+                </small>
+              )}
             </th>
             {[users, requests, failed, p95_ms].map((sides) => (
               <td>
@@ -36,6 +42,7 @@ export function Endpoints({ service }: { service: string }) {
           </tr>
         ))}
       </Table>
+      {is_sampled && <p class="muted">Busy endpoints show a sample of their recent users.</p>}
       {shown.length < rows.length ? (
         <button onClick={() => setExpanded(true)}>Show {rows.length - shown.length} more</button>
       ) : (

@@ -14,13 +14,17 @@ test("the demo's page releases a broken build, a good one and a hotfix", async (
   await open(page, "shop");
 
   await button(tour, "Release a broken build").click();
+  await expect(tour.getByText("broken-1 is in progress")).toBeVisible();
   await expect(tour.getByRole("log")).toContainText(/rolled back.*POST \/cart\/checkout/, RAMP);
   await expect(status(page, "Phase")).toContainText("rolled back");
   await expect(region(page, "Endpoints")).toContainText("POST /cart/checkout");
+  await expect(region(page, "Sample failures before the last rollback")).toBeVisible();
+  await expect(tour.getByText("broken-1 was not promoted")).toBeVisible();
   await inspect(page, "broken");
 
   await button(tour, "Release a good build").click();
   await expect(region(page, "Now")).toContainText("50% on", RAMP);
+  await expect(region(page, "Sample failures before the last rollback")).toBeHidden();
   await inspect(page, "release");
 
   await button(tour, "Ship a hotfix").click();
