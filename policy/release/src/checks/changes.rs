@@ -66,7 +66,7 @@ pub(crate) fn changes(
         let successes = Side::BOTH.map(|side| part.entry.totals.successes(side).hits);
         let mut answers = part.new_answers(&differences);
         let is_slow = is_all_slow && successes != [0, 0] || slow.is_some_and(|it| part.is_slow(it));
-        let is_unseen = matches!(successes, [0, 1..]);
+        let is_unseen = matches!(successes, [0, stable] if stable > 0);
         if answers.is_empty() && (is_slow || lacks_cors && is_unseen || part.has_new_shape()) {
             answers.push(Answer::Ok);
         }

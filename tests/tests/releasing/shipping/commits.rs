@@ -74,7 +74,7 @@ impl Commit {
         Setup::new(&policy.replace("x-user-id }]", "x-user-id }, mint]")).admin(String::new())
     }
 
-    async fn is_promoted_with(self, remark: &str) -> Result<()> {
+    async fn is_promoted_with(&self, remark: &str) -> Result<()> {
         let test = async |stack: &mut Stack| {
             let _traffic = self.deploy(stack).await?;
             run(stack, "release shop --build 1 -- true", 0, remark).await
