@@ -259,17 +259,24 @@ impl InFlight {
     }
 
     /// A preflight without the right headers is a refusal, whatever its status.
-    fn for_browser(&self, allowed: &mut AllowedOrigins, ending: Ending) -> Ending {
-        let (Ending::Ok, Some(key)) = (ending, self.request.preflight_key()) else {
-            return ending;
-        };
-        if !self.response.as_ref().is_some_and(Response::fails_cors) {
-            allowed.insert(key);
-        } else if !self.request.is_decided() {
+    fn for_browser(&mut self, allowed: &mut AllowedOrigins, ending: Ending) -> Ending {
+        let key = self.request.preflight_key();
+        let fails_cors = self.response.as_ref().is_some_and(Response::fails_cors);
+        let is_refused = ending.is_client_error() || ending == Ending::Ok && fails_cors;
+        match key {
+            Some(key) if ending == Ending::Ok && !is_refused => allowed.insert(key),
+            _ if !is_refused => {}
             // The stable version refuses it too, perhaps since an earlier release.
-            allowed.remove(key);
-        } else if allowed.contains(key) {
-            return Ending::ClientError;
+            Some(key) if !self.request.is_decided() => allowed.remove(key),
+            Some(key) if allowed.contains(key) && ending == Ending::Ok => {
+                return Ending::ClientError;
+            }
+            Some(key) if allowed.contains(key) => {}
+            // Every build refuses strangers, and the stable version's sample cannot show that.
+            _ if ending.is_client_error() && self.request.is_options() => {
+                self.request.leave_unsampled()
+            }
+            _ => {}
         }
         ending
     }

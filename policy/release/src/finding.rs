@@ -145,10 +145,7 @@ impl Finding {
     /// What its requests have in common, as the predicate of "3% of the requests".
     #[must_use]
     pub fn symptom(&self) -> String {
-        let is_preflight = self
-            .scope
-            .endpoint()
-            .is_some_and(|it| it.name().starts_with("OPTIONS "));
+        let is_preflight = self.scope.endpoint().is_some_and(Endpoint::is_preflight);
         match (self.check, self.measure) {
             (Check::Shape, Measure::Other) if is_preflight => {
                 "failed the CORS preflight".to_owned()

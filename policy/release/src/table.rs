@@ -207,6 +207,10 @@ impl Table {
 
     /// Whether only the pages of the new build seem to call an endpoint.
     fn is_new(&self, endpoint: Endpoint<'_>) -> bool {
+        // Preflights have no unit, so the stable version's sample never has them.
+        if endpoint.is_preflight() {
+            return false;
+        }
         let entry = self.entries.get(&Scope::Route(endpoint.name().to_owned()));
         entry.is_some_and(|it| {
             it.totals.requests.stable == 0 && it.visitors.len().candidate >= SEVERAL - 1

@@ -66,6 +66,11 @@ impl<'a> Endpoint<'a> {
         self.is_hashed_file() || self.0.contains("/*.")
     }
 
+    /// Whether it stands for CORS preflights.
+    pub fn is_preflight(self) -> bool {
+        self.0.starts_with("OPTIONS ")
+    }
+
     /// Whether its method changes something.
     pub fn is_write(self) -> bool {
         matches!(

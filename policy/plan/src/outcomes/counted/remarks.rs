@@ -54,12 +54,17 @@ impl CountedRequest {
         Some(xxh64(self.service.as_ref()?.name.as_bytes(), origin))
     }
 
+    /// Whether its method is `OPTIONS`.
+    pub fn is_options(&self) -> bool {
+        matches!(self.details.summary.request_line(), [b"OPTIONS", _])
+    }
+
     /// Whether the rollout has chosen its version, so that it is compared.
     pub const fn is_decided(&self) -> bool {
         self.decided
     }
 
-    /// Keeps it out of the sample, because its response is not going to be read.
+    /// Keeps it out of the sample, because its response cannot be compared.
     pub const fn leave_unsampled(&mut self) {
         self.details.is_unsampled = true;
     }

@@ -102,7 +102,9 @@ mod long {
 
     #[tokio::test(flavor = "multi_thread")]
     async fn preflights_that_no_build_allows_are_no_fault() -> Result<()> {
-        let builds = [StatusCode::NO_CONTENT; 2].map(options);
-        release(builds, 0, "is promoted").await
+        for status in [StatusCode::NO_CONTENT, StatusCode::FORBIDDEN] {
+            release([status; 2].map(options), 0, "is promoted").await?;
+        }
+        Ok(())
     }
 }
