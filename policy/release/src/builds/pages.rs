@@ -61,6 +61,10 @@ impl Slots {
         let rules = &member.spec.rules;
         let deadline = member.terms.within.unwrap_or(USUAL_DEADLINE).get();
         let (users, since, wait) = match self.last_move() {
+            // Its few users are too seldom active for more steps.
+            last if member.is_last_chance() && last.is_none_or(|it| it.users < Share::FULL) => {
+                (Share::FULL, begun, 0)
+            }
             Some(last) => (
                 rules.step_after(last.users, Share::FULL)?,
                 last.at,

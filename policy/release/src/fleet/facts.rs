@@ -182,16 +182,20 @@ impl Member {
         }
     }
 
-    /// Whether the stable version has users, and the time that is left is just enough for one of them to come back.
+    /// Whether the stable version has users, and the candidate has to get one of them now.
     fn is_short_of_time(&self, requests: u64) -> bool {
         // A workload can wait, and a stray request at night should not give it all of the morning's users.
         let least = if self.terms.awaits_traffic { STEADY } else { 1 };
-        let (Some(left), Some(within)) = (self.time_left(), self.terms.within) else {
-            return false;
-        };
-        requests >= least
-            && left.as_secs_f64() <= LAST_CHANCE * within.as_secs_f64()
-            && !self.awaits_traffic()
+        requests >= least && self.is_last_chance()
+    }
+
+    /// Whether the rest of the deadline is just long enough for one of a few users to come back.
+    pub(crate) fn is_last_chance(&self) -> bool {
+        let times = self.time_left().zip(self.terms.within);
+        !self.awaits_traffic()
+            && times.is_some_and(|(left, within)| {
+                left.as_secs_f64() <= LAST_CHANCE * within.as_secs_f64()
+            })
     }
 
     fn standing(&self, holds: &[Hold], now: Moment) -> Standing {
