@@ -68,7 +68,11 @@ impl Past {
         }
         let mut release = before.iter().find_map(release_of);
         if let Some(slots) = slots_after(&before, &compiled, service) {
-            release = release.filter(|_| slots.serial().is_some());
+            release = release.zip(slots.serial()).map(|(mut release, serial)| {
+                // A decision applies only to the slots that have its serial.
+                release.serial = Some(serial);
+                release
+            });
             let mut tables = compiled.slots.clone();
             tables.builds.insert(service.to_owned(), slots);
             compiled = Arc::new(compiled.replanned(&tables));

@@ -23,7 +23,7 @@ pub(in crate::releases) fn table(member: &Member) -> EndpointTable {
         table.warnings.push("none of its users loaded a page, so some open pages were moved to the candidate: failures may mean that old pages cannot use the new build".to_owned());
     }
     if candidate.unreadable > 0 {
-        table.warnings.push("some calls have their result in a compressed body, which ombre cannot read: let Envoy compress instead, or add `unreadable` to `degrade.disable`".to_owned());
+        table.warnings.push("some calls have their result in a compressed body or one over 4 MiB, which ombre cannot read: let Envoy compress instead, or add `unreadable` to `degrade.disable`".to_owned());
     }
     table
 }
@@ -117,7 +117,7 @@ fn counted(member: &Member) -> String {
     match wilson::upper(failures.hits, requests) {
         _ if failures.trials == 0 => "No request to it was counted".to_owned(),
         _ if unreadable > 0 => format!(
-            "The results of {unreadable} of {} sampled requests were compressed, so its error ratio is unknown",
+            "The results of {unreadable} of {} sampled requests were compressed or over 4 MiB, so its error ratio is unknown",
             real.saturating_add(unreadable)
         ),
         _ if real == 0 && probes > 0 && !member.declared().is_empty() => {

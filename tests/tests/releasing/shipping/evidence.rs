@@ -191,7 +191,7 @@ async fn compressed_statuses_earn_no_step_and_no_bound() -> Result<()> {
             stack,
             RELEASE,
             2,
-            "were compressed, so its error ratio is unknown",
+            "were compressed or over 4 MiB, so its error ratio is unknown",
         )
         .await?;
         run(stack, RELEASE, 2, "withdrawn from 50%").await

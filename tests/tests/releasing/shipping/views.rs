@@ -40,9 +40,10 @@ async fn past_request_is_explained_by_the_build_of_its_time() -> Result<()> {
             anyhow::Ok(["first", "second"].map(|it| text.contains(&format!("b-{it}"))))
         };
         run(stack, "release shop --build b-first", 0, "is the candidate").await?;
-        prints(stack, &["status", "shop"], "v2 50%").await?;
+        set_weight(stack, 80.0).await?;
+        prints(stack, &["status", "shop"], "v2 80%").await?;
         let mut then = Vec::new();
-        for user in 0..8 {
+        for user in 0..16 {
             then.push(explain(user, "").await?);
         }
         ensure!(

@@ -126,15 +126,22 @@ fn outage_of_a_database_is_blamed_on_neither_build() {
 #[test]
 fn step_that_gathers_evidence_says_so() {
     let traffic = Traffic {
-        rate: 3.0,
+        rate: 5.0,
         ..TRAFFIC
     };
-    let trace = expect(
-        &shop(traffic, &[RELEASE], &[Fault::new(R2, Checkout(403), 0)]),
-        &[2],
-        30,
-    );
-    assert!(says(&trace, "more users are needed to settle a doubt"));
+    let scenario = shop(traffic, &[RELEASE], &[Fault::new(R2, Checkout(403), 0)]);
+    // Only some runs have a doubt, and no proof yet, when the first step is due.
+    let mut traces = (0..10).map(|seed| {
+        expect(
+            &Scenario {
+                seed,
+                ..scenario.clone()
+            },
+            &[2],
+            30,
+        )
+    });
+    assert!(traces.any(|it| says(&it, "more users are needed to settle a doubt")));
 }
 
 #[test]
