@@ -35,6 +35,7 @@ pub mod preview;
 mod ramp;
 pub mod recover;
 pub mod relay;
+mod release_log;
 pub mod routes;
 mod series;
 pub mod services;

@@ -35,6 +35,7 @@ mod progress;
 pub mod record;
 pub mod recover;
 pub mod release;
+mod releases;
 pub mod run;
 pub mod schema;
 mod screen;
@@ -89,13 +90,15 @@ pub struct Cli {
     pub subcommand: Subcommand,
 }
 
-/// The whole command line: [`Cli`], and the options that its released types have no field for.
+/// The whole command line: [`Cli`], and the commands and options that its released types have no place for.
 #[must_use]
 pub fn command() -> clap::Command {
-    Cli::command().mut_subcommands(|command| match command.get_name() {
-        "init" => init::Options::add_to(command),
-        _ => command,
-    })
+    Cli::command()
+        .subcommand(releases::ReleasesArgs::command())
+        .mut_subcommands(|command| match command.get_name() {
+            "init" => init::Options::add_to(command),
+            _ => command,
+        })
 }
 
 /// Runs the command line of this process.
@@ -107,16 +110,9 @@ pub fn main() -> Ended {
         false => help::grouped(command()),
     };
     let matches = without_empty_variables(command).try_get_matches();
-    let (cli, matches) = match matches.and_then(|it| Ok((Cli::from_arg_matches(&it)?, it))) {
-        Ok(parsed) => parsed,
+    let (output, result) = match matches.and_then(|it| run(&it)) {
+        Ok(ran) => ran,
         Err(error) => return refuse(&hints::with_hint(error)),
-    };
-    let output = cli.output;
-    let result = match (&cli.subcommand, matches.subcommand()) {
-        (Subcommand::Init(args), Some((_, matches))) => {
-            init::run_matches(args, matches, output).map(|()| Ended::Done)
-        }
-        _ => cli.run(),
     };
     match result {
         Ok(ended) => ended,
@@ -127,6 +123,22 @@ pub fn main() -> Ended {
             Ended::Failed
         }
     }
+}
+
+/// Runs a command, and returns its result with the format for that.
+fn run(matches: &clap::ArgMatches) -> Result<(OutputFormat, anyhow::Result<Ended>), clap::Error> {
+    let output = matches
+        .get_one("output")
+        .copied()
+        .unwrap_or(OutputFormat::Text);
+    let done = match matches.subcommand() {
+        Some((releases::NAME, own)) => releases::run(own, output),
+        Some(("init", own)) => {
+            init::run_matches(&init::InitArgs::from_arg_matches(own)?, own, output)
+        }
+        _ => return Ok((output, Cli::from_arg_matches(matches)?.run())),
+    };
+    Ok((output, done.map(|()| Ended::Done)))
 }
 
 /// A variable that is set to nothing counts as not set: containers often have such.

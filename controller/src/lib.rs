@@ -29,6 +29,7 @@ pub mod logging;
 pub mod metrics;
 pub mod notify;
 pub mod policies;
+mod release_log;
 pub mod releases;
 mod runner;
 mod server;

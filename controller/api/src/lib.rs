@@ -8,6 +8,7 @@ pub mod history;
 pub mod jobs;
 pub mod messages;
 pub mod records;
+pub mod releases;
 pub mod schemas;
 mod slots;
 pub mod stages;

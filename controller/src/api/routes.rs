@@ -11,8 +11,8 @@ use super::deprecated::answers;
 use super::{
     App, audit, builds, command_preview, commands, console, decisions, delivery, deprecated,
     endpoints, events, experiments, explain, fleet, goal_events, health, history, jobs,
-    observations, ofrep, openapi, outcomes, overrides, policy, preview, recover, series, services,
-    status, sync_log,
+    observations, ofrep, openapi, outcomes, overrides, policy, preview, recover, release_log,
+    series, services, status, sync_log,
 };
 use crate::access::Permission::{
     self, Administer, Deliver, Evaluate, Metrics, Open, Operate, Read, ReadSyncLog, Readiness,
@@ -76,6 +76,7 @@ pub(super) fn all() -> Routes {
         .add(Evaluate, Any, routes!(ofrep::one))
         .add(Evaluate, Any, routes!(ofrep::all))
         .add(Read, Any, history)
+        .add(Read, Any, routes!(release_log::get))
         .add(Administer, All, routes!(audit::get))
         .add(Read, Any, routes!(events::stream))
         .add_to_leader(Read, Any, routes!(explain::explain))

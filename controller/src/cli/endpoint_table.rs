@@ -4,6 +4,7 @@ use std::fmt::Display;
 
 use console::truncate_str;
 use ombre_release::evidence::{EndpointRow, EndpointTable, Sides};
+use ombre_release::finding::Measure;
 
 use super::table::{optional, table};
 use crate::terminal::escaped;
@@ -111,7 +112,8 @@ fn cells(endpoints: &EndpointTable) -> Vec<[String; 5]> {
 
 fn difference(row: &EndpointRow) -> String {
     let text = row.difference.clone().unwrap_or_default();
-    match row.affected {
+    // Failures have a column of their own.
+    match row.affected.filter(|_| text != Measure::Failed.to_string()) {
         Some(Sides { candidate, stable }) => format!("{text} ({candidate} / {stable} users)"),
         None => text,
     }

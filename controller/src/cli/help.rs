@@ -17,7 +17,7 @@ const COMMANDS: [(&str, &str); 9] = [
         "Write policies",
         "validate plan explain assign schema simulate record",
     ),
-    ("Watch releases", "envoys wait audit console"),
+    ("Watch releases", "releases envoys wait audit console"),
     (
         "Control releases",
         "approve accept set-weight follow-policy unlock",
@@ -86,14 +86,13 @@ fn with_heading(arg: Arg) -> Arg {
 
 #[cfg(test)]
 mod tests {
-    use clap::CommandFactory;
 
     use super::*;
-    use crate::cli::Cli;
+    use crate::cli;
 
     #[test]
     fn every_command_is_in_one_group() {
-        let command = Cli::command();
+        let command = cli::command();
         let mut all = Vec::from_iter(command.get_subcommands().map(Command::get_name));
         let mut listed = Vec::from_iter(COMMANDS.iter().flat_map(|(_, names)| names.split(' ')));
         all.sort_unstable();
@@ -103,7 +102,7 @@ mod tests {
 
     #[test]
     fn help_leads_with_the_daily_commands() {
-        let help = grouped(Cli::command()).render_long_help().to_string();
+        let help = grouped(cli::command()).render_long_help().to_string();
         assert!(help.starts_with("Canary releases"), "{help}");
         let first = help.split("\n\n").nth(2).unwrap().lines().skip(1);
         let names = Vec::from_iter(first.filter_map(|line| line.split_whitespace().next()));
@@ -136,7 +135,7 @@ mod tests {
 
     #[test]
     fn few_options_of_the_controller_have_no_group() {
-        let command = grouped(Cli::command());
+        let command = grouped(cli::command());
         let options = command
             .find_subcommand("serve")
             .expect("known")

@@ -22,6 +22,7 @@ const OPERATIONS: &[&str] = &[
     "GET /v1/experiments",
     "GET /v1/fleet",
     "GET /v1/history",
+    "GET /v1/history/releases",
     "GET /v1/nodes",
     "GET /v1/openapi.json",
     "GET /v1/overrides",
@@ -341,6 +342,7 @@ async fn answers_match_the_document() {
         ("GET /v1/services/{service}", "/v1/services/none", none()),
         ("GET /v1/history", "/v1/history?limit=9", none()),
         ("GET /v1/history", "/v1/history?limit=x", none()),
+        ("GET /v1/history/releases", "/v1/history/releases", none()),
     ] {
         let (method, _) = operation.split_once(' ').unwrap();
         if let Some(schema) = operations(&document)[operation]

@@ -180,6 +180,13 @@ async fn principal_sees_and_moves_only_its_services() {
         ("PATCH", "/v1/overrides", &disabled, ok, forbidden),
         ("POST", "/v1/explain", &explained, ok, forbidden),
         ("GET", "/v1/history?service=shop", &none, ok, forbidden),
+        (
+            "GET",
+            "/v1/history/releases?service=shop",
+            &none,
+            ok,
+            forbidden,
+        ),
         ("GET", "/v1/policy", &none, forbidden, forbidden),
         ("GET", "/v1/clusters", &none, forbidden, forbidden),
         (
@@ -207,6 +214,7 @@ async fn principal_sees_and_moves_only_its_services() {
         ("/v1/services", "/services"),
         ("/v1/fleet", "/releases"),
         ("/v1/history", "/entries"),
+        ("/v1/history/releases", "/releases"),
         ("/v1/overrides", "/overrides"),
         ("/v1/decisions", "/decisions/services"),
         ("/v1/status", "/policy/services"),

@@ -53,7 +53,7 @@ impl JobStep {
         } else {
             slots.clone()
         };
-        let entry = sentences::entry(&after, &self.effects, by, self.at);
+        let entry = sentences::entry(slots, &after, &self.effects, by, self.at);
         Some((after.with_job_table(self.table.clone()), entry))
     }
 

@@ -8,6 +8,7 @@ use ombre_release::duration::{Millis, Moment};
 use ombre_release::finding::Count;
 use ombre_release::machine::Release;
 
+use crate::release_log::BuildDetail;
 use crate::store::NewEntry;
 use crate::timestamp::short;
 
@@ -200,7 +201,16 @@ pub(in crate::releases) fn stabilized(after: &Slots, now: Moment) -> NewEntry {
         "{} is stable, and {} is idle",
         after.stable, after.spare.name
     );
-    NewEntry::new(now, None, &text, &event("stable", &after.stable))
+    let detail = BuildDetail {
+        is_away: after.is_away(),
+        ..BuildDetail::default()
+    };
+    detail.added_to(NewEntry::new(
+        now,
+        None,
+        &text,
+        &event("stable", &after.stable),
+    ))
 }
 
 pub(super) fn event(command: &str, slot: &Slot) -> HistoryEvent {

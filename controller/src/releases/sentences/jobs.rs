@@ -7,6 +7,7 @@ use ombre_release::jobs::{Effect, Job, Kind, Milestone, Outcome, RollbackCause, 
 use ombre_release::machine::Release;
 
 use super::builds::{Commanded, commanded, event};
+use crate::release_log::BuildDetail;
 use crate::store::NewEntry;
 
 /// The jobs of a service that have not ended, in order of arrival.
@@ -98,8 +99,9 @@ pub(in crate::releases) fn yielded(slots: &Slots, build: &str) -> String {
     )
 }
 
-/// The history entry of a step of the jobs, which has led to these slots. `by` is the sender of its event.
+/// The history entry of a step of the jobs, with the slots before and after it. `by` is the sender of its event.
 pub(in crate::releases) fn entry(
+    before: &Slots,
     after: &Slots,
     effects: &[Effect],
     by: Option<(&str, &str)>,
@@ -110,6 +112,7 @@ pub(in crate::releases) fn entry(
         Effect::Record(milestone) => Some(milestone),
         _ => None,
     });
+    let mut detail = BuildDetail::default();
     let (command, did) = match (milestone, by) {
         (Some(Milestone::Hurried), Some(by)) => {
             return Some(commanded(Commanded::Release, after, by, now));
@@ -117,9 +120,13 @@ pub(in crate::releases) fn entry(
         (Some(Milestone::Probed(url)), _) => ("probe", format!("probed {spare} at {url}")),
         (Some(Milestone::Tested), _) => ("test", format!("started a smoke test of {spare}")),
         (Some(Milestone::Cancelled { build, stage }), _) => {
+            detail.job_build.clone_from(build);
             ("cancel", cancellation(build.as_deref(), stage))
         }
         _ if effects.contains(&Effect::FreeSlot) => {
+            if let Some(failure) = failure(before, by, now) {
+                return Some(failure);
+            }
             ("free", format!("freed {spare} without a release"))
         }
         _ if effects.contains(&Effect::ReserveSlot) => {
@@ -131,7 +138,37 @@ pub(in crate::releases) fn entry(
         Some((actor, reason)) => format!("{actor} {did} ({reason})"),
         None => format!("{spare} is idle, because its job has fallen silent or timed out"),
     };
-    Some(NewEntry::new(now, by, &text, &event(command, spare)))
+    Some(detail.added_to(NewEntry::new(now, by, &text, &event(command, spare))))
+}
+
+/// The entry of a job that gives its slot back before its build is released. Its stage tells what has failed.
+fn failure(slots: &Slots, by: Option<(&str, &str)>, now: Moment) -> Option<NewEntry> {
+    let table = slots.job_table();
+    let job = table.holder()?;
+    let slot = &slots.deployed().name;
+    let cause = match &job.stage {
+        Stage::Ending(Outcome::TimedOut, _) => format!("it timed out on {slot}"),
+        Stage::Deploying | Stage::AwaitingReady(_) | Stage::Testing(_) if by.is_none() => {
+            let activity = activity(job, slots, None);
+            format!("it fell silent or timed out while {activity}")
+        }
+        Stage::Deploying => format!("the deploy command for {slot} failed or was interrupted"),
+        Stage::AwaitingReady(_) => format!("{slot} did not become ready"),
+        Stage::Testing(_) => format!("the smoke test on {slot} did not pass"),
+        _ => return None,
+    };
+    let text = format!("the job of {} has failed: {cause}", title(job));
+    let detail = BuildDetail {
+        job_build: job.build.clone(),
+        cause: Some(cause),
+        ..BuildDetail::default()
+    };
+    Some(detail.added_to(NewEntry::new(
+        now,
+        by,
+        &text,
+        &event("free", slots.deployed()),
+    )))
 }
 
 fn cancellation(build: Option<&str>, stage: &str) -> String {

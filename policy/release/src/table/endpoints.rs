@@ -52,7 +52,7 @@ pub struct EndpointRow {
     pub p95_ms: Sides<Option<u64>>,
     /// How the candidate is worse there, such as `got 403`.
     pub difference: Option<String>,
-    /// The users who got that answer, unless `failed` counts it.
+    /// The users who got that answer.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub affected: Option<Sides<u64>>,
 }
@@ -92,9 +92,7 @@ impl Entry {
     }
 
     fn affected(&self, measure: Measure, limits: &RatioLimits) -> Option<Sides<u64>> {
-        let (answer, _) = self
-            .excess(measure, limits)
-            .filter(|_| measure != Measure::Failed)?;
+        let (answer, _) = self.excess(measure, limits)?;
         let users = self.users(answer);
         Some(Sides::of(|side| users[side].hits))
     }

@@ -1,0 +1,143 @@
+//! What one history entry means for the record of its release.
+
+use ombre_api::history::HistoryEvent;
+use ombre_api::releases::ReleaseResult;
+use ombre_plan::share::Share;
+use ombre_release::duration::Moment;
+use ombre_release::machine::PhaseName;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use crate::store::{HistoryEntry, NewEntry};
+
+#[derive(Clone, Debug)]
+pub(super) struct Fact {
+    pub(super) service: String,
+    pub(super) at: Moment,
+    pub(super) actor: Option<String>,
+    pub(super) reason: Option<String>,
+    pub(super) event: Event,
+}
+
+#[derive(Clone, Debug)]
+pub(super) enum Event {
+    /// A slot was reserved for a deployment.
+    Reserved,
+    /// A command has made this build the candidate.
+    Released(String),
+    /// The ramp of this build has begun.
+    Begun(String),
+    Promoted,
+    /// This build is stable: for good, or on the canary.
+    Stable(String, ReleaseResult),
+    RolledBack {
+        result: ReleaseResult,
+        cause: Option<String>,
+        users: Option<u64>,
+    },
+    /// A candidate without users has got some.
+    Resumed,
+    Undone(String),
+    Cancelled(String),
+    JobFailed {
+        build: String,
+        cause: String,
+    },
+}
+
+/// What an entry of the kind `build` has beside the fields of its event. Entries of earlier versions lack it.
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct BuildDetail {
+    /// Whether the stable build has yet to return home.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_away: bool,
+    /// The build of a job that has ended early.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) job_build: Option<String>,
+    /// Why that job has failed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) cause: Option<String>,
+}
+
+impl BuildDetail {
+    pub(crate) fn added_to(&self, mut entry: NewEntry) -> NewEntry {
+        if let (Value::Object(detail), Value::Object(own)) = (&mut entry.detail, json!(self)) {
+            detail.extend(own);
+        }
+        entry
+    }
+}
+
+impl Fact {
+    pub(super) fn of(entry: &HistoryEntry) -> Option<Self> {
+        Some(Self {
+            event: Event::of(entry)?,
+            service: entry.service.clone(),
+            at: entry.at,
+            actor: entry.actor.clone(),
+            reason: entry.reason.clone(),
+        })
+    }
+
+    pub(super) const fn is_start(&self) -> bool {
+        matches!(self.event, Event::Begun(_))
+    }
+}
+
+impl Event {
+    fn of(entry: &HistoryEntry) -> Option<Self> {
+        match entry.event()? {
+            HistoryEvent::Begun { attempt, .. } => {
+                let attempt = attempt.read()?;
+                Some(Self::Begun(attempt.build_id.unwrap_or(attempt.candidate)))
+            }
+            HistoryEvent::Promoted { .. } => Some(Self::Promoted),
+            HistoryEvent::Build { command, build, .. } => Self::of_build(
+                &command,
+                build,
+                BuildDetail::deserialize(&entry.detail).ok()?,
+            ),
+            HistoryEvent::Transition {
+                transition,
+                because,
+                state,
+                ..
+            } => {
+                let moved = transition.read()?;
+                if moved.to != PhaseName::FailedBack || moved.from == moved.to {
+                    return (moved.from_share == Share::ZERO && moved.to_share > Share::ZERO)
+                        .then_some(Self::Resumed);
+                }
+                let result = match state.read() {
+                    Some(state) if state.record.inconclusive => ReleaseResult::Withdrawn,
+                    _ => ReleaseResult::RolledBack,
+                };
+                let rows = entry.endpoints().into_iter().flat_map(|it| it.rows);
+                let users = rows.filter_map(|row| Some(row.affected?.candidate)).max();
+                Some(Self::RolledBack {
+                    result,
+                    cause: because,
+                    users,
+                })
+            }
+            _ => None,
+        }
+    }
+
+    fn of_build(command: &str, build: Option<String>, detail: BuildDetail) -> Option<Self> {
+        Some(match command {
+            "reserve" => Self::Reserved,
+            "release" => Self::Released(build?),
+            "stable" if detail.is_away => Self::Stable(build?, ReleaseResult::OnCanary),
+            "stable" => Self::Stable(build?, ReleaseResult::Promoted),
+            "undo" => Self::Undone(build?),
+            "cancel" => Self::Cancelled(detail.job_build?),
+            "free" => Self::JobFailed {
+                build: detail.job_build?,
+                cause: detail.cause?,
+            },
+            _ => return None,
+        })
+    }
+}
