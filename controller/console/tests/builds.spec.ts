@@ -38,7 +38,7 @@ test("an operator releases, retries and undoes a build", async ({ demo, page }) 
   await expect(status(page, "Phase")).toContainText("rolled back");
   await inspect(page, "rollback");
   await act(page, "Retry build", "starts its ramp again");
-  await expect(builds).toContainText("running 1.4.2");
+  await expect(region(page, "Recent releases")).toContainText("1.4.2running");
   await demo.command("cart", { set_weight: 100 });
   await expect(builds).toContainText("build 1.4.2 on green is stable");
   await expect(region(page, "Now")).toHaveCount(0);
@@ -46,7 +46,7 @@ test("an operator releases, retries and undoes a build", async ({ demo, page }) 
   await expectAccessible(page);
 
   await act(page, "Undo release", "from green to blue");
-  await expect(builds).toContainText("undone 1.4.2");
+  await expect(region(page, "Recent releases")).toContainText("1.4.2undone");
   await expect.poll(served).toBe("v1");
 });
 
@@ -124,7 +124,7 @@ test("a build is one release, with its stages and endpoints", async ({ demo, pag
   await expect(region(page, "Endpoints")).toContainText("r2 / home");
   await release("home");
   await expect(steps.locator("[aria-current] b")).toHaveText("Home");
-  await expect(region(page, "Earlier releases")).toHaveCount(0);
+  await expect(region(page, "Recent releases").locator("tbody tr")).toHaveText([/^r2on canary/]);
 
   const path = "GET /<img src=x>/**b**";
   await page.route("**/v1/services/cart/endpoints", async (route) => {

@@ -24,13 +24,6 @@ export function attemptsOf(entries: HistoryEntry[]): Attempt[] {
   });
 }
 
-/** Whether an attempt only brings its build home, after the attempts of that build just before it. */
-export function isReturn(attempts: Attempt[], index: number) {
-  const [own, ...earlier] = attempts.slice(index);
-  const before = earlier.find((it) => it.build_id !== own?.build_id || it.candidate !== own?.candidate);
-  return !!own?.build_id && before?.build_id === own.build_id && before.candidate === own.stable;
-}
-
 export interface Move {
   at: number;
   share: number;

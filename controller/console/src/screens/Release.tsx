@@ -17,7 +17,7 @@ import { Sentence, Time, Verbatim } from "../parts/Text";
 import { attemptsOf } from "../release/attempts";
 import { Builds } from "../release/Builds";
 import { Jobs } from "../release/Jobs";
-import { EarlierReleases } from "../release/EarlierReleases";
+import { Records } from "../release/Records";
 import { Endpoints } from "../release/Endpoints";
 import { Ladder } from "../release/Ladder";
 import { Details, Experiments, SyncLog, Triggers } from "../release/SideCards";
@@ -60,7 +60,7 @@ export function Release({ session, service }: { session: Session; service: strin
       {!slotsFirst && slots}
       {!release && <Endpoints service={service} />}
       <LastFailures history={entries} />
-      <EarlierReleases {...{ service, attempts }} hasCurrent={!!release} />
+      <Records service={service} />
       <Card title="History" aside={<a href={`#/history/${service}`}>All entries</a>}>
         {history.data ? <Entries actions={actionsOf(entries).slice(0, 6)} /> : <Pending of={history} />}
       </Card>
