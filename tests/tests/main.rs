@@ -10,5 +10,6 @@ mod meshes;
 mod older_setups;
 mod operating;
 mod releasing;
+mod slack;
 mod traffic;
 mod xds;

@@ -5,6 +5,7 @@ mod console_args;
 mod evidence_args;
 mod listener_args;
 mod local_socket_args;
+mod slack_args;
 mod store_args;
 
 use std::future::pending;
@@ -29,7 +30,7 @@ use crate::kubernetes::rbac::Rbac;
 use crate::logging;
 use crate::metrics::Metrics;
 use crate::notify::audit_export::AuditExport;
-use crate::notify::webhooks::{slack_webhooks, webhooks};
+use crate::notify::webhooks::{slack_channels, webhooks};
 use crate::policies::publish::Publisher;
 use crate::policies::selection::PolicySet;
 use crate::releases::gates::GateClient;
@@ -113,7 +114,11 @@ fn open(args: ServeArgs, kubernetes: Option<(Client, Settings)>) -> anyhow::Resu
     let gates = GateClient::new(&clients, secret)?;
     let events = webhooks(&clients, &args.webhooks, secret, &metrics)?.into_iter();
     let events = events.map(|webhook| webhook.rendering(deprecated::event_text));
-    let slack = slack_webhooks(&clients, &args.slack_webhooks, &metrics)?.into_iter();
+    let channels = args
+        .console
+        .slack
+        .channels(&args.slack_webhooks, publisher.store())?;
+    let slack = slack_channels(&clients, channels, &metrics)?.into_iter();
     let slack = slack.map(|webhook| webhook.linking(args.console.console_url.as_ref()));
     let webhooks = events.chain(slack).collect();
     let (file, urls) = (args.store.audit_file.clone(), &args.store.audit_webhooks);

@@ -15,6 +15,7 @@ use serde_json::Value;
 use tokio::sync::broadcast::Receiver;
 use tokio::sync::broadcast::error::RecvError;
 use tokio::sync::watch;
+use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 use tracing::warn;
 
@@ -25,7 +26,7 @@ use crate::metrics::{DeliveryResult, Metrics};
 use crate::notify::BusEvent;
 use crate::notify::signing::{Secret, signed};
 use sink::{Presentation, SignedEvents, Sink};
-use slack::Slack;
+pub(crate) use slack::{Channel, Verbosity};
 
 const TIME_LIMIT: Duration = Duration::from_secs(5);
 const TRIES: u32 = 6;
@@ -37,7 +38,7 @@ static REFUSED: LogLimit = LogLimit::new();
 /// A webhook.
 #[derive(Clone)]
 pub struct Webhook {
-    sink: &'static dyn Sink,
+    sink: Arc<dyn Sink>,
     presentation: Presentation,
     client: Client,
     url: Url,
@@ -57,7 +58,13 @@ pub fn webhooks(
     metrics: &Arc<Metrics>,
 ) -> anyhow::Result<Vec<Webhook>> {
     let secret = secret.map(Secret::open).transpose()?;
-    build(clients, urls, secret.as_ref(), &SignedEvents, metrics)
+    build(
+        clients,
+        urls,
+        secret.as_ref(),
+        Arc::new(SignedEvents),
+        metrics,
+    )
 }
 
 /// The incoming webhooks of Slack at `urls`.
@@ -69,14 +76,27 @@ pub fn slack_webhooks(
     urls: &[Url],
     metrics: &Arc<Metrics>,
 ) -> anyhow::Result<Vec<Webhook>> {
-    build(clients, urls, None, &Slack, metrics)
+    build(clients, urls, None, Arc::new(Channel::default()), metrics)
+}
+
+/// The same, each with what it is told.
+pub(crate) fn slack_channels(
+    clients: &Clients,
+    channels: Vec<(Url, Channel)>,
+    metrics: &Arc<Metrics>,
+) -> anyhow::Result<Vec<Webhook>> {
+    let mut webhooks = Vec::new();
+    for (url, channel) in channels {
+        webhooks.extend(build(clients, &[url], None, Arc::new(channel), metrics)?);
+    }
+    Ok(webhooks)
 }
 
 fn build(
     clients: &Clients,
     urls: &[Url],
     secret: Option<&Secret>,
-    sink: &'static dyn Sink,
+    sink: Arc<dyn Sink>,
     metrics: &Arc<Metrics>,
 ) -> anyhow::Result<Vec<Webhook>> {
     for url in urls {
@@ -90,7 +110,7 @@ fn build(
     let webhook = |url: &Url| {
         metrics.webhook(&origin(url));
         Webhook {
-            sink,
+            sink: Arc::clone(&sink),
             presentation: Presentation {
                 render: Value::to_string,
                 console: None,
@@ -127,7 +147,7 @@ impl Webhook {
                     // Each webhook gets an event once, from the controller that leads.
                     Ok(event) if event.is_heard => {}
                     Ok(event) => {
-                        if let Some(body) = self.sink.body(&event, &self.presentation) {
+                        if let Some(body) = self.body(event).await {
                             self.deliver(&body).await;
                             sleep(self.sink.pace()).await;
                         }
@@ -147,6 +167,14 @@ impl Webhook {
             () = work => {}
             () = async { let _ = stop.wait_for(|stop| *stop).await; } => {}
         }
+    }
+
+    /// A sink may read the history, which blocks.
+    async fn body(&self, event: Arc<BusEvent>) -> Option<String> {
+        let (sink, presentation) = (Arc::clone(&self.sink), self.presentation.clone());
+        spawn_blocking(move || sink.body(&event, &presentation))
+            .await
+            .ok()?
     }
 
     /// Sends one JSON object, again until it is accepted or given up. Whether it was accepted.

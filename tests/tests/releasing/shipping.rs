@@ -10,6 +10,7 @@ mod jobs;
 mod lost_state;
 mod readiness;
 mod recipes;
+mod records;
 mod signals;
 mod smoke;
 mod stores;

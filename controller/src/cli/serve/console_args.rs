@@ -5,6 +5,7 @@ use std::sync::Arc;
 use ombre_release::duration::Millis;
 use reqwest::Url;
 
+use super::slack_args::SlackArgs;
 use crate::access::oidc::OidcClient;
 use crate::access::sessions::Sessions;
 use crate::api::SignIn;
@@ -22,6 +23,9 @@ pub struct ConsoleArgs {
     /// How long a console session lasts.
     #[arg(long, value_name = "TIME", default_value = "12h", env = "OMBRE_SESSION_LIFETIME", value_parser = duration)]
     session_lifetime: Millis,
+    // `ServeArgs` has only public fields, so it cannot get another.
+    #[command(flatten)]
+    pub(super) slack: SlackArgs,
 }
 
 impl ConsoleArgs {

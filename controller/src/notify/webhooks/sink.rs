@@ -8,7 +8,7 @@ use serde_json::Value;
 use super::rejection::Rejection;
 use crate::notify::BusEvent;
 
-pub(super) trait Sink: Sync {
+pub(super) trait Sink: Send + Sync {
     /// The request's body. `None` skips the event.
     fn body(&self, event: &BusEvent, presentation: &Presentation) -> Option<String>;
 

@@ -1,10 +1,14 @@
 //! Messages for Slack's incoming webhooks: one for each thing that people want to know, with what happened, why, and what to
 //! do. Sentences quote reasons and gates' answers, so they are sent as plain text, in which Slack parses nothing.
 
+mod summary;
+
+use std::sync::Arc;
 use std::time::Duration;
 
 use ombre_api::history::{AlertEvent, HistoryEvent, VERSION_RECOVERED};
 use ombre_api::records::HistoryEntry;
+use ombre_api::releases::ReleaseResult;
 use ombre_release::machine::PhaseName;
 use reqwest::Url;
 use serde::Deserialize;
@@ -12,7 +16,10 @@ use serde_json::{Value, json};
 
 use super::rejection::Rejection;
 use super::sink::{Presentation, Sink};
+use crate::access::ServicePatterns;
 use crate::notify::BusEvent;
+use crate::release_log;
+use crate::store::access::StoreAccess;
 use crate::terminal::exemplar;
 
 /// Slack accepts one message a second.
@@ -20,7 +27,21 @@ pub(super) const PACE: Duration = Duration::from_secs(1);
 /// Slack refuses longer texts in a section.
 const LONGEST: usize = 3000;
 
-pub(super) struct Slack;
+/// What one webhook is told.
+pub(crate) struct Channel {
+    pub(crate) services: ServicePatterns,
+    pub(crate) environment: Option<String>,
+    pub(crate) verbosity: Verbosity,
+    /// The source of the releases' records. While it cannot be read, each step is posted instead.
+    pub(crate) history: Option<Arc<StoreAccess>>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Verbosity {
+    /// The start and the result of a release, and what needs an operator.
+    Results,
+    Steps,
+}
 
 /// What a message is about.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -28,15 +49,25 @@ enum Topic {
     Progress,
     Promoted,
     Alert,
-    /// A step on the way back, or an undo. The release takes no `promote` then.
-    FailingBack,
-    FailedBack,
+    /// A rollback, one of its steps, or an undo.
+    Rollback,
 }
 
-impl Sink for Slack {
+impl Default for Channel {
+    fn default() -> Self {
+        Self {
+            services: ServicePatterns::all(),
+            environment: None,
+            verbosity: Verbosity::Steps,
+            history: None,
+        }
+    }
+}
+
+impl Sink for Channel {
     fn body(&self, event: &BusEvent, presentation: &Presentation) -> Option<String> {
         let entry = HistoryEntry::deserialize(&event.data).ok()?;
-        message(&entry, presentation.console.as_ref())
+        self.message(&entry, presentation.console.as_ref())
     }
 
     fn pace(&self) -> Duration {
@@ -48,23 +79,69 @@ impl Sink for Slack {
     }
 }
 
-/// The message about an entry. `None` for one that another entry tells too, or that changes nothing for users.
-fn message(entry: &HistoryEntry, console: Option<&Url>) -> Option<String> {
-    let topic = Topic::of(&entry.event()?)?;
-    let (service, sentence) = (escaped(&entry.service), entry.sentence());
-    let heading = format!("{}*{service}*", topic.sign());
+impl Channel {
+    /// The message about an entry. `None` for one that another entry tells too, or that this channel does not want.
+    fn message(&self, entry: &HistoryEntry, console: Option<&Url>) -> Option<String> {
+        if !self.services.contain(&entry.service) {
+            return None;
+        }
+        let (topic, sentence) = self.news(entry)?;
+        Some(render(
+            entry,
+            topic,
+            &summary::with_short_ids(&sentence),
+            self.environment.as_deref(),
+            console,
+        ))
+    }
+
+    fn news(&self, entry: &HistoryEntry) -> Option<(Topic, String)> {
+        let event = entry.event()?;
+        let as_written = Topic::of(&event).map(|topic| (topic, entry.sentence().to_owned()));
+        let is_step = matches!(
+            event,
+            HistoryEvent::Begun { .. }
+                | HistoryEvent::Transition { .. }
+                | HistoryEvent::Promoted { .. }
+        );
+        // An alert must not wait for the store.
+        if !is_step && !matches!(event, HistoryEvent::Build { .. }) {
+            return as_written;
+        }
+        let changed = self
+            .history
+            .as_ref()
+            .map(|history| history.read(|store| release_log::changed_by(store, entry)));
+        match changed {
+            Some(Ok(Some(record))) => Some((
+                Topic::of_result(record.result)?,
+                summary::of(&record, entry),
+            )),
+            Some(Ok(None)) if is_step && self.verbosity == Verbosity::Results => None,
+            _ => as_written,
+        }
+    }
+}
+
+fn render(
+    entry: &HistoryEntry,
+    topic: Topic,
+    sentence: &str,
+    environment: Option<&str>,
+    console: Option<&Url>,
+) -> String {
+    let service = escaped(&entry.service);
+    let place = environment.map(|name| format!(" in {}", escaped(name)));
+    let heading = format!("{}*{service}*{}", topic.sign(), place.unwrap_or_default());
     let mut blocks = vec![markup(&heading), plain(sentence)];
     let failed = exemplar::lines(&entry.samples());
     if !failed.is_empty() {
         blocks.push(plain(&failed.join("\n")));
     }
-    let why = format!("`ombre why {service}` shows the evidence.");
-    match topic {
-        Topic::FailingBack => blocks.push(markup(&why)),
-        Topic::FailedBack => blocks.push(markup(&format!(
-            "{why} Release a fixed build, or retry this one with `ombre promote {service} --reason WHY`."
-        ))),
-        Topic::Progress | Topic::Promoted | Topic::Alert => {}
+    if topic == Topic::Rollback {
+        blocks.push(markup(&format!(
+            "`ombre why {service}` shows the evidence."
+        )));
     }
     if let Some(console) = console.filter(|_| !matches!(topic, Topic::Progress | Topic::Promoted)) {
         let console = escaped(console.as_str());
@@ -74,7 +151,7 @@ fn message(entry: &HistoryEntry, console: Option<&Url>) -> Option<String> {
     }
     // Notifications show `text`.
     let summary = cut(&format!("{heading}: {}", escaped(sentence)));
-    Some(json!({ "text": summary, "mrkdwn": false, "blocks": blocks }).to_string())
+    json!({ "text": summary, "mrkdwn": false, "blocks": blocks }).to_string()
 }
 
 impl Topic {
@@ -82,7 +159,7 @@ impl Topic {
         match event {
             HistoryEvent::Begun { .. } | HistoryEvent::Experiment { .. } => Some(Self::Progress),
             HistoryEvent::Promoted { .. } => Some(Self::Promoted),
-            HistoryEvent::Build { command, .. } if command == "undo" => Some(Self::FailingBack),
+            HistoryEvent::Build { command, .. } if command == "undo" => Some(Self::Rollback),
             HistoryEvent::Alert(AlertEvent::Release { alert, .. })
                 if alert.view::<String>().as_deref() == Some(VERSION_RECOVERED) =>
             {
@@ -97,12 +174,26 @@ impl Topic {
                     transition.to == PhaseName::FailedBack && transition.from != transition.to;
                 (has_failed || transition.from_share != transition.to_share).then_some(
                     match transition.to {
-                        PhaseName::FailedBack => Self::FailedBack,
-                        PhaseName::Probing | PhaseName::Lowering => Self::FailingBack,
+                        PhaseName::FailedBack | PhaseName::Probing | PhaseName::Lowering => {
+                            Self::Rollback
+                        }
                         _ => Self::Progress,
                     },
                 )
             }
+            _ => None,
+        }
+    }
+
+    const fn of_result(result: ReleaseResult) -> Option<Self> {
+        use ReleaseResult::{
+            Cancelled, Failed, HomeFailed, Promoted, RolledBack, Running, Undone, Withdrawn,
+        };
+        match result {
+            Running | Cancelled => Some(Self::Progress),
+            Promoted => Some(Self::Promoted),
+            Failed | HomeFailed => Some(Self::Alert),
+            RolledBack | Withdrawn | Undone => Some(Self::Rollback),
             _ => None,
         }
     }
@@ -112,7 +203,7 @@ impl Topic {
             Self::Progress => "",
             Self::Promoted => ":white_check_mark: ",
             Self::Alert => ":warning: ",
-            Self::FailingBack | Self::FailedBack => ":rotating_light: ",
+            Self::Rollback => ":rotating_light: ",
         }
     }
 }
@@ -146,7 +237,9 @@ mod tests {
         let entry = json!({ "id": 1, "at": 0, "service": "shop", "kind": kind, "detail": detail });
         let entry = HistoryEntry::deserialize(entry).unwrap();
         let console = "https://ops.example.com/ombre/".parse().unwrap();
-        message(&entry, Some(&console)).map(|it| serde_json::from_str(&it).unwrap())
+        Channel::default()
+            .message(&entry, Some(&console))
+            .map(|it| serde_json::from_str(&it).unwrap())
     }
 
     fn moved(from: u8, to: u8, phase: &str) -> Value {
@@ -196,7 +289,9 @@ mod tests {
         let detail = json!({ "transition": moved(20, 0, "failed_back"), "exemplars": [exemplar] });
         let entry =
             json!({ "id": 1, "at": 0, "service": "shop", "kind": "transition", "detail": detail });
-        let message = message(&HistoryEntry::deserialize(entry).unwrap(), None).unwrap();
+        let message = Channel::default()
+            .message(&HistoryEntry::deserialize(entry).unwrap(), None)
+            .unwrap();
         let text = &serde_json::from_str::<Value>(&message).unwrap()["blocks"][2]["text"];
         assert_eq!(text["type"], "plain_text");
         assert_eq!(

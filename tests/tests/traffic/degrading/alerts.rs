@@ -1,58 +1,7 @@
 //! Without `degrade_to`, ombre shows that v2 fails and alerts, and only an operator moves its requests.
 
-use std::net::Ipv4Addr;
-use std::sync::{Arc, Mutex, PoisonError};
-
-use axum::routing::post;
-use axum::{Json, Router};
-use tokio::net::TcpListener;
-use tokio::task::JoinHandle;
-
 use super::*;
-
-/// An incoming webhook that keeps the summary of each message.
-struct Slack {
-    url: String,
-    messages: Arc<Mutex<Vec<String>>>,
-    server: JoinHandle<std::io::Result<()>>,
-}
-
-impl Slack {
-    async fn start() -> Result<Self> {
-        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
-        let messages = Arc::<Mutex<Vec<String>>>::default();
-        let received = messages.clone();
-        let receive = async move |Json(message): Json<Value>| {
-            let mut received = received.lock().unwrap_or_else(PoisonError::into_inner);
-            received.push(text(&message, "/text").to_owned());
-        };
-        let app = Router::new().route("/", post(receive));
-        Ok(Self {
-            url: format!("http://{}/", listener.local_addr()?),
-            messages,
-            server: tokio::spawn(axum::serve(listener, app).into_future()),
-        })
-    }
-
-    /// Waits until it has one message about the service for each of these texts.
-    async fn has(&self, service: &str, expected: &[&str]) -> Result<()> {
-        in_time("Slack has the messages", async || {
-            let messages = self.messages.lock().unwrap_or_else(PoisonError::into_inner);
-            let heading = format!("*{service}*");
-            let own = Vec::from_iter(messages.iter().filter(|it| it.contains(&heading)));
-            let are_expected = own.iter().zip(expected).all(|(it, part)| it.contains(part));
-            ensure!(own.len() == expected.len() && are_expected, "{own:#?}");
-            Ok(())
-        })
-        .await
-    }
-}
-
-impl Drop for Slack {
-    fn drop(&mut self) {
-        self.server.abort();
-    }
-}
+use crate::slack::Slack;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn failing_version_alerts_and_keeps_its_requests() -> Result<()> {
