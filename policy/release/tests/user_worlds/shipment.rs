@@ -9,6 +9,7 @@ use crate::random::Random;
 pub(crate) struct Shipment {
     /// `None` if it was promoted unasked.
     pub(crate) rerun: Option<Rerun>,
+    /// Whether its bug is stopped although the intended change is declared.
     pub(crate) is_bug_stopped: bool,
 }
 
@@ -31,7 +32,7 @@ impl Commit {
                 stops_errors: release(seed, &[self.change, BROKEN_CART], declared).verdict()
                     == Verdict::RolledBack,
             }),
-            is_bug_stopped: has_failed(&release(seed, &[self.change, self.bug.1], &[])),
+            is_bug_stopped: has_failed(&release(seed, &[self.change, self.bug.1], declared)),
         }
     }
 }
