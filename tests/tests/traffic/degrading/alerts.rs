@@ -125,7 +125,9 @@ async fn override_is_not_stored_or_credited(story: Story<'_>) -> Result<()> {
     let send = format!("override send {name} v2 --to home --reason broken");
     gateway.ombre(&send).await?;
     is_not_stored(&gateway.is_served_by(&story.by_path(), "home").await?)?;
-    let own = gateway.ask(&story.service.get("/api/v1/cart")).await?;
+    // A client without an ID would get a cookie, which makes the response private.
+    let request = story.service.get("/api/v1/cart").header("x-user-id", "7");
+    let own = gateway.ask(&request).await?;
     ensure!(
         own.header("cdn-cache-control") == Some("max-age=3600"),
         own.seen()
