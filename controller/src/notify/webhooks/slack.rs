@@ -117,10 +117,19 @@ impl Channel {
                 Topic::of_result(record.result)?,
                 summary::of(&record, entry),
             )),
-            Some(Ok(None)) if is_step && self.verbosity == Verbosity::Results => None,
+            // A rollback is posted even if the history has lost the start of its release.
+            Some(Ok(None))
+                if is_step && self.verbosity == Verbosity::Results && !ends_rollback(&event) =>
+            {
+                None
+            }
             _ => as_written,
         }
     }
+}
+
+fn ends_rollback(event: &HistoryEvent) -> bool {
+    matches!(event, HistoryEvent::Transition { transition, .. } if transition.read().is_some_and(|it| it.to == PhaseName::FailedBack))
 }
 
 fn render(
