@@ -3,7 +3,7 @@
 import { useState } from "preact/hooks";
 import { useResource } from "../api/resource";
 import type { Schema } from "../api/types";
-import { duration } from "../format";
+import { age } from "../format";
 import { Badge, type Tone } from "../parts/Badge";
 import { Card, Table } from "../parts/Layout";
 import { Time, Verbatim } from "../parts/Text";
@@ -52,7 +52,7 @@ function Row({ build, result, started, ended, actor, users_affected, cause }: Sc
       <td class="muted">
         <Time at={started} />
       </td>
-      <td>{ended ? duration(ended - started) : "–"}</td>
+      <td>{ended ? age(ended - started) : "–"}</td>
       <td>{actor ? <Verbatim text={actor} /> : "–"}</td>
       <td>{users_affected ?? "–"}</td>
       <td class="muted wide">{cause && <Verbatim text={cause} />}</td>
