@@ -311,3 +311,16 @@ fn every_hold_says_what_it_means() {
         assert_ne!(hold.text, hold.by, "it has no sentence");
     }
 }
+
+#[test]
+fn shared_fault_needs_attention_while_it_lasts() {
+    let mut story = Story::new("    degrade: {}\n");
+    story.pass(90, [20, 20, 0], [80, 80, 0]);
+    let text = shown(&story, |_| {}, false);
+    let line =
+        "  shop: v2 and v1 are both failing, so a rollback would not help: look for a shared cause";
+    assert!(
+        text.starts_with("needs attention:") && text.contains(line),
+        "{text}"
+    );
+}

@@ -1,7 +1,7 @@
 //! What `ombre release --wait` says of builds with a deadline.
 
 use axum::Router;
-
+use axum::routing::get;
 use ombre_tests::misbehaving::{Conduct, Misbehaving};
 use ombre_tests::release::printed;
 use ombre_tests::upstream::Upstream;
@@ -33,6 +33,14 @@ fn customers(stack: &Stack, method: &str) -> Result<Load> {
         )
     });
     Load::start(stack.envoy.address(), 2, PACE, shots.collect())
+}
+
+/// Replaces an upstream by one whose invoices have so many bytes.
+async fn serve_invoices(upstream: &Upstream, bytes: usize) -> Result<()> {
+    let router = Router::new()
+        .route("/shop/invoices/{id}", get("x".repeat(bytes)))
+        .fallback("x".repeat(4000));
+    replace(upstream, router).await
 }
 
 pub(crate) async fn replace(upstream: &Upstream, router: Router) -> Result<()> {
@@ -185,5 +193,25 @@ mod long {
                 .await
             })
             .await
+    }
+
+    #[tokio::test]
+    async fn verdict_has_the_line_that_declares_a_change() -> Result<()> {
+        let test = async |stack: &mut Stack| {
+            serve_invoices(&stack.v1, 4000).await?;
+            serve_invoices(&stack.v2, 100).await?;
+            let _customers = customers(stack, "GET")?;
+            let line = format!(
+                "ombre release shop --build 1 --retry --expect 'GET /shop/invoices/* 200' --drain 9s --controller http://{} -- true",
+                stack.controller.address()
+            );
+            run(stack, "release shop --build 1 --drain 9s -- true", 2, &line).await?;
+            let mut retry = stack
+                .controller
+                .cli(&["release", "shop", "--build", "1", "--retry"])?;
+            retry.args(["--expect", "GET /shop/invoices/* 200", "--", "true"]);
+            ends(retry.stdout(Stdio::piped()).spawn()?, 0, "is promoted").await
+        };
+        setup("12s").run(test).await
     }
 }
