@@ -140,6 +140,7 @@ impl Signals {
 
     /// Whether pins have recently kept requests from the candidate.
     #[must_use]
+    #[deprecated(since = "0.4.0", note = "use `has_pinned_during`")]
     pub fn has_pinned(&self) -> bool {
         self.heard.contains_key(&Signal::Pinned)
     }
