@@ -78,6 +78,19 @@ const ROUTING: &[Step] = &[
     Page("../README.md#How a request picks its version"),
 ];
 
+const DEGRADING: &[Step] = &[
+    SERVICE,
+    OMBRE,
+    Page("recipes.md#A second API version"),
+    Shell(
+        "sed -i 's/# degrade_to/degrade_to/' policy.yaml
+curl -s --rate 20/s '127.0.0.1:8080/api/v2/cart?[1-100000]' > /dev/null &",
+    ),
+    Await("ombre status | grep 'v2  *serving'"),
+    Shell("kill %?v2.log"),
+    Page("../README.md#When v2 fails"),
+];
+
 /// The policy stays as `init` wrote it.
 const PIPELINE: &[Step] = &[
     SERVICE,
@@ -208,6 +221,7 @@ fn every_shown_output_is_compared() -> Result<()> {
         INCIDENT,
         TASKS,
         ROUTING,
+        DEGRADING,
         PIPELINE,
     ]
     .into_iter()
@@ -267,6 +281,11 @@ async fn recipes_route_by_version_color_and_user() -> Result<()> {
 
 mod long {
     use super::*;
+
+    #[tokio::test]
+    async fn home_answers_for_a_crashed_v2() -> Result<()> {
+        follow(DEGRADING).await
+    }
 
     #[tokio::test]
     async fn pipeline_ships_a_build_with_the_policy_of_init() -> Result<()> {

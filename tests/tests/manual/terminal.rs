@@ -25,7 +25,7 @@ const PROFILE: &str = r#"
 trap 'kill -KILL $(cat *.pid 2> /dev/null) 0' EXIT
 export OMBRE_LISTEN=127.0.0.1:8600 OMBRE_CONTROLLER=http://127.0.0.1:8600
 shopt -s expand_aliases
-alias envoy='envoy --disable-hot-restart --concurrency 2'
+alias envoy='envoy --disable-hot-restart --concurrency 2 --log-level warn'
 "#;
 
 pub(super) struct Terminal {
