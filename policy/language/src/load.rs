@@ -15,10 +15,10 @@ mod yaml_node;
 use std::collections::HashMap;
 
 pub use damage::misplaced_space;
-use documents::documents;
 pub use fields::{FieldChange, Fields};
 use secrets::Secrets;
 use serde::de::DeserializeOwned;
+use yaml::ScannedFile;
 
 use crate::policy::audience::KnownMatchers;
 use crate::policy::hints::dropped;
@@ -64,7 +64,8 @@ pub fn load_other<R: DeserializeOwned, T>(
     let name = file.name.clone();
     let sources = Sources {
         files: &NoFiles,
-        read: vec![file],
+        policies: &[],
+        others: vec![file],
         tokens: Vec::new(),
     };
     Problems::none_of(sources.locate(report.errors.into_inner()))?;
@@ -85,16 +86,20 @@ pub fn check_api_version(root: &Field<'_>, version: &str) {
 /// Every problem that was found, at most 50.
 pub fn load(policies: &[SourceFile], files: &dyn Files) -> Result<Loaded, Problems> {
     let report = Report::default();
+    let policies = Vec::from_iter(policies.iter().map(ScannedFile::new));
     let mut sources = Sources {
         files,
-        read: policies.to_vec(),
+        policies: &policies,
+        others: Vec::new(),
         tokens: Vec::new(),
     };
     let mut policy = Policy::default();
     let (mut known, mut matchers) = (KnownNames::default(), KnownMatchers::default());
     let mut debug_file = None;
-    let read = policies.iter();
-    for (root, raw) in read.flat_map(|file| yaml::read::<ParsedPolicy>(&report, file)) {
+    for (root, raw) in policies
+        .iter()
+        .flat_map(|file| file.read::<ParsedPolicy>(&report))
+    {
         check_api_version(&root, &raw.api_version);
         let has_more = !raw.clusters.is_empty() || !raw.listeners.is_empty() || raw.debug.is_some();
         if raw.services.is_none() && !has_more {
@@ -171,11 +176,14 @@ pub fn has_secret(file: &SourceFile) -> bool {
         })
     });
     let report = Report::default();
-    let policies = yaml::read::<ParsedPolicy>(&report, file);
+    let scanned = ScannedFile::new(file);
+    let policies = scanned.read::<ParsedPolicy>(&report);
     in_comment
         || !report.errors.borrow().is_empty()
         || policies.iter().any(|(_, it)| secrets::has_inline(it))
-        || secrets::in_extensions(&file.text)
+        || scanned
+            .documents()
+            .any(|it| secrets::in_extensions(&it.root))
 }
 
 /// For a policy without other files.
@@ -192,7 +200,9 @@ impl Files for NoFiles {
 /// The files of a policy.
 struct Sources<'f> {
     files: &'f dyn Files,
-    read: Vec<SourceFile>,
+    policies: &'f [ScannedFile<'f>],
+    /// These are scanned again if they have a problem.
+    others: Vec<SourceFile>,
     /// What the files of tokens contain.
     tokens: Vec<Secrets>,
 }
@@ -211,7 +221,7 @@ impl<'f> Sources<'f> {
             RawExperimentSource::Inline(inline) => vec![(at, (**inline).clone())],
             RawExperimentSource::File(path) => {
                 let file = self.file(&at, path);
-                file.map_or_else(Vec::new, |file| yaml::read(at.report, &file))
+                file.map_or_else(Vec::new, |file| ScannedFile::new(&file).read(at.report))
             }
         });
         Included {
@@ -235,14 +245,14 @@ impl<'f> Sources<'f> {
 
     fn file(&mut self, at: &Field<'_>, path: &str) -> Option<SourceFile> {
         let file = at.take(self.files.read(&at.place.file, path))?;
-        self.read.push(file.clone());
+        self.others.push(file.clone());
         Some(file)
     }
 
     /// Adds line and column to the first problems, hides secrets, and drops the other problems.
     fn locate(&self, mut problems: Vec<Problem>) -> Vec<Problem> {
         problems.truncate(MAX_PROBLEMS);
-        let mut trees = HashMap::new();
+        let mut scanned = HashMap::new();
         for problem in &mut problems {
             for tokens in &self.tokens {
                 problem.message = tokens.hide(&problem.message);
@@ -251,11 +261,14 @@ impl<'f> Sources<'f> {
             if problem.column.is_some() {
                 continue;
             }
-            let documents = trees.entry(problem.file.clone()).or_insert_with(|| {
-                let file = self.read.iter().find(|file| file.name == problem.file);
-                file.and_then(|file| documents(&file.text).ok())
-            });
-            yaml::locate(problem, documents.as_deref().unwrap_or_default());
+            if let Some(policy) = self.policies.iter().find(|it| it.file.name == problem.file) {
+                policy.locate(problem);
+            } else if let Some(file) = self.others.iter().find(|it| it.name == problem.file) {
+                scanned
+                    .entry(&file.name)
+                    .or_insert_with(|| ScannedFile::new(file))
+                    .locate(problem);
+            }
         }
         problems
     }

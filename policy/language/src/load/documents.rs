@@ -7,6 +7,7 @@ use std::collections::HashMap;
 use serde_saphyr::granit_parser::{Event, Marker, Parser, ScalarStyle, Span};
 
 use super::damage::{Cause, Damage, MAX_BYTES, MAX_DEPTH, MAX_EVENTS, MAX_REPEATED};
+use super::secrets::Secrets;
 use super::yaml_node::{Entry, Position, Style, YamlNode, YamlValue};
 
 /// One document of a file.
@@ -15,6 +16,7 @@ pub(super) struct Document<'t> {
     /// The line of the file on which `text` begins.
     pub(super) line: u32,
     pub(super) root: YamlNode<'t>,
+    pub(super) secrets: Secrets,
 }
 
 /// The documents that have content.
@@ -40,7 +42,13 @@ pub(super) fn documents(text: &str) -> Result<Vec<Document<'_>>, Damage> {
         let end = marker.byte_offset().unwrap_or(text.len());
         if let Some(root) = builder.finish().filter(|root| !root.is_null()) {
             let text = text.get(start..end).unwrap_or_default();
-            documents.push(Document { text, line, root });
+            let secrets = Secrets::find(&root);
+            documents.push(Document {
+                text,
+                line,
+                root,
+                secrets,
+            });
         }
         (start, line) = (end, position(&marker).line);
     }

@@ -1,6 +1,5 @@
 //! Finds the secrets of a file, so that no message quotes one, wherever a mistake has put it.
 
-use super::documents::documents;
 use super::extensions::is_extension;
 use super::yaml_node::{YamlNode, YamlValue};
 use crate::policy::token;
@@ -129,15 +128,14 @@ pub(super) fn has_inline(policy: &ParsedPolicy) -> bool {
     tokens.chain(&policy.debug).any(token::is_inline) || urls.any(|url| url.contains(['@', '?']))
 }
 
-/// Whether the `x-` keys of a file hold what looks like a secret, even if no alias uses it.
-pub(super) fn in_extensions(text: &str) -> bool {
-    let documents = documents(text).unwrap_or_default();
-    documents.iter().any(|document| match &document.root.value {
+/// Whether the `x-` keys of a document hold what looks like a secret, even if no alias uses it.
+pub(super) fn in_extensions(root: &YamlNode<'_>) -> bool {
+    match &root.value {
         YamlValue::Map(entries) => entries
             .iter()
             .any(|(key, node)| is_extension(key) && looks_secret(key, node)),
         _ => false,
-    })
+    }
 }
 
 fn looks_secret(key: &str, node: &YamlNode<'_>) -> bool {

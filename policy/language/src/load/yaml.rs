@@ -7,7 +7,7 @@ use serde_saphyr::{Budget, Error, NonFiniteFloatPolicy, Options};
 use super::damage::{Cause, Damage, odd_space, odd_space_near};
 use super::documents::{Document, documents};
 use super::extensions::Extensible;
-use super::secrets::{Secrets, shown_path};
+use super::secrets::shown_path;
 use super::yaml_node::{Position, YamlNode, YamlValue};
 use super::{MAX_PROBLEMS, SourceFile, notes};
 use crate::problem::Problem;
@@ -18,18 +18,50 @@ use crate::text::is_odd_space;
 /// The longest value that a message quotes, in characters.
 const LONGEST_VALUE: usize = 60;
 
-/// Reads the documents of a file: the root and the content of each one that has no mistake.
-pub(super) fn read<'r, T: DeserializeOwned>(
-    report: &'r Report,
-    file: &SourceFile,
-) -> Vec<(Field<'r>, T)> {
-    let (read, mut mistakes) = parse(report, file);
-    if let Some(first) = mistakes.first_mut() {
-        blame_odd_space::<T>(first, file);
+/// A file with the trees of its documents, which also locate the problems that validation finds.
+pub(super) struct ScannedFile<'t> {
+    pub(super) file: &'t SourceFile,
+    documents: Result<Vec<Document<'t>>, Damage>,
+}
+
+impl<'t> ScannedFile<'t> {
+    pub(super) fn new(file: &'t SourceFile) -> Self {
+        Self {
+            file,
+            documents: documents(&file.text),
+        }
     }
-    let problems = mistakes.into_iter().map(|it| it.problem(&file.name));
-    report.errors.borrow_mut().extend(problems);
-    read
+
+    /// A damaged file has none.
+    pub(super) fn documents(&self) -> impl Iterator<Item = &Document<'t>> {
+        self.documents.iter().flatten()
+    }
+
+    /// Returns the root and the content of each document that has no mistake.
+    pub(super) fn read<'r, T: DeserializeOwned>(&self, report: &'r Report) -> Vec<(Field<'r>, T)> {
+        let (read, mut mistakes) = parse(report, self);
+        if let Some(first) = mistakes.first_mut() {
+            blame_odd_space::<T>(first, self.file);
+        }
+        let problems = mistakes.into_iter().map(|it| it.problem(&self.file.name));
+        report.errors.borrow_mut().extend(problems);
+        read
+    }
+
+    /// Gives a problem its line and column, and hides the secrets of its document.
+    pub(super) fn locate(&self, problem: &mut Problem) {
+        let is_its =
+            |it: &&Document<'_>| problem.line.is_none_or(|line| line == u64::from(it.line));
+        let Some(document) = self.documents().find(is_its) else {
+            return;
+        };
+        let at = document.root.locate(&problem.path);
+        (problem.line, problem.column) = (Some(at.line.into()), Some(at.column.into()));
+        problem.message = document.secrets.hide(&problem.message);
+        if let Some(space) = problem.message.chars().find(|it| is_odd_space(*it)) {
+            problem.message = format!("{}; it {}", problem.message, odd_space(space));
+        }
+    }
 }
 
 /// Reads a file that has one document.
@@ -37,26 +69,12 @@ pub(super) fn read_one<'r, T: DeserializeOwned>(
     report: &'r Report,
     file: &SourceFile,
 ) -> Option<(Field<'r>, T)> {
-    let mut read = read(report, file).into_iter();
+    let mut read = ScannedFile::new(file).read(report).into_iter();
     let first = read.next();
     if let Some((second, _)) = read.next() {
         second.error("begins another document: remove the `---`, and join the two");
     }
     first
-}
-
-/// Gives a problem its line and column, and hides the secrets of its document.
-pub(super) fn locate(problem: &mut Problem, documents: &[Document<'_>]) {
-    let is_its = |it: &&Document<'_>| problem.line.is_none_or(|line| line == u64::from(it.line));
-    let Some(Document { root, .. }) = documents.iter().find(is_its) else {
-        return;
-    };
-    let at = root.locate(&problem.path);
-    (problem.line, problem.column) = (Some(at.line.into()), Some(at.column.into()));
-    problem.message = Secrets::find(root).hide(&problem.message);
-    if let Some(space) = problem.message.chars().find(|it| is_odd_space(*it)) {
-        problem.message = format!("{}; it {}", problem.message, odd_space(space));
-    }
 }
 
 /// What keeps a document from being read.
@@ -79,11 +97,11 @@ impl Mistake {
 
 fn parse<'r, T: DeserializeOwned>(
     report: &'r Report,
-    file: &SourceFile,
+    ScannedFile { file, documents }: &ScannedFile<'_>,
 ) -> (Vec<(Field<'r>, T)>, Vec<Mistake>) {
-    let documents = match documents(&file.text) {
+    let documents = match documents {
         Ok(documents) => documents,
-        Err(damage) => return (Vec::new(), vec![damaged::<T>(&damage, &file.text)]),
+        Err(damage) => return (Vec::new(), vec![damaged::<T>(damage, &file.text)]),
     };
     let (mut read, mut mistakes) = (Vec::new(), Vec::new());
     if documents.is_empty() {
@@ -96,7 +114,7 @@ fn parse<'r, T: DeserializeOwned>(
             }),
         }
     }
-    for document in &documents {
+    for document in documents {
         match typed(document.text) {
             Ok(content) => {
                 let mut root = report.file(&file.name);
@@ -106,7 +124,7 @@ fn parse<'r, T: DeserializeOwned>(
             }
             Err(_) if mistakes.len() == MAX_PROBLEMS => break,
             Err((path, error)) => {
-                let secrets = Secrets::find(&document.root);
+                let secrets = &document.secrets;
                 let message = message(&error, &shown(document.root.find(named(&path))));
                 mistakes.push(Mistake {
                     at: position(&error, document.line),
@@ -157,7 +175,7 @@ fn blame_odd_space<T: DeserializeOwned>(mistake: &mut Mistake, file: &SourceFile
         name: String::new(),
         text: text.replace(is_odd_space, if space.is_whitespace() { " " } else { "" }),
     };
-    let (_, remaining) = parse::<T>(&Report::default(), &cleaned);
+    let (_, remaining) = parse::<T>(&Report::default(), &ScannedFile::new(&cleaned));
     if !remaining.contains(mistake) {
         *mistake = Mistake {
             at: Some(at),
