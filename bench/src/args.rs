@@ -107,6 +107,12 @@ pub(crate) enum Part {
     Workloads,
     /// Time to load, apply and look up policies, by number of routes.
     Plans,
+    /// Time that `ombre validate` takes to load and compile 100,000 routes.
+    Load {
+        /// Compare the program with this other `ombre`.
+        #[arg(long)]
+        against: Option<PathBuf>,
+    },
     /// Instructions per decision, counted by valgrind.
     Counts,
 }

@@ -12,6 +12,7 @@ mod failback;
 mod fanout;
 mod harm;
 mod kubernetes;
+mod load;
 mod machine;
 mod memory;
 mod parts;

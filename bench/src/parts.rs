@@ -14,7 +14,7 @@ use crate::table::Table;
 use crate::xds::pushes::What as Pushed;
 use crate::{
     changes, counts, degrade, edits, evidence, experiments, failback, fanout, harm, kubernetes,
-    plans, quiet, releases, report, takeover, workloads, xds,
+    load, plans, quiet, releases, report, takeover, workloads, xds,
 };
 
 /// Numbers of clients, and of routes in their policy.
@@ -66,6 +66,7 @@ impl Part {
             ("kubernetes", Self::Kubernetes),
             ("workloads", Self::Workloads),
             ("plans", Self::Plans),
+            ("load", Self::Load { against: None }),
         ]
     }
 
@@ -83,7 +84,7 @@ impl Part {
             ("quiet", Self::Quiet { build: Vec::new() }),
             ("memory", Self::Memory),
             ("takeover", Self::Takeover),
-            ("plans", Self::Plans),
+            ("load", Self::Load { against: None }),
             ("fanout", Self::Fanout),
             ("evidence", Self::Evidence),
         ]
@@ -123,6 +124,7 @@ impl Part {
             Self::Workloads => workloads::measure().await,
             Self::Kubernetes => kubernetes::measure(effort.of(30, 15)).await,
             Self::Plans => plans(effort),
+            Self::Load { against } => load::measure(effort.of(10, 4), against.as_deref()),
             Self::Counts => counts::measure(),
         }
     }
