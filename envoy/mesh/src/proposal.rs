@@ -22,7 +22,8 @@ use crate::target::Backend;
 /// The longest `NAMESPACE.NAME`: a route adds up to `.r9999`, and may have 64 characters.
 const LONGEST_SERVICE: usize = 58;
 const CANDIDATE: &str = "candidate";
-const WORKLOAD_ROLLOUT: &str = "    # Each new pod template gets 10% of the users, and is promoted or rolled back within five minutes.
+const WORKLOAD_ROLLOUT: &str =
+    "    # Each new pod template gets 10% of the users, and normally a verdict within five minutes.
     rollout: { weight: 10, within: 5m, on_no_traffic: withdraw }
     degrade: {}
     # Each Envoy skips a candidate that is down, even without the controller.

@@ -82,7 +82,7 @@ impl Home<'_> {
             Some(_) => "degrade: {}",
         };
         format!(
-            "    # `ombre release` gives a build 10% of the users, and promotes it or rolls it back within five minutes.
+            "    # `ombre release` gives a build 10% of the users, and normally a verdict within five minutes.
     rollout: {{ slots: [{home}, canary], home: {home}, weight: 10, within: 5m, pin_pages: true, on_no_traffic: withdraw }}
     {degrade}
     # Each Envoy skips a canary that is down, even without the controller.
