@@ -9,13 +9,14 @@ mod ledger;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use ombre_api::releases::ReleaseRecord;
+use ombre_api::releases::{ReleaseRecord, ReleaseResult};
+use ombre_language::policy::Policy;
 use ombre_release::duration::Moment;
 
 use crate::access::ServicePatterns;
 use crate::store::{HistoryEntry, HistoryQuery, Store, StoreError};
-pub(crate) use fact::BuildDetail;
 use fact::Fact;
+pub(crate) use fact::{BuildDetail, USUAL_REASON};
 use ledger::Ledger;
 
 const PAGE: u32 = 100;
@@ -38,6 +39,20 @@ pub(crate) fn list(store: &Store, selection: &Selection) -> Result<Vec<ReleaseRe
     records.sort_by_key(|it| Reverse(it.started));
     records.truncate(selection.limit);
     Ok(records)
+}
+
+/// Ends the releases whose rollout or service is no longer in the policy. No entry gives them a result.
+pub(crate) fn end_removed(records: &mut [ReleaseRecord], policy: &Policy) {
+    for record in records {
+        let result = match record.result {
+            ReleaseResult::Running => ReleaseResult::Superseded,
+            ReleaseResult::OnCanary => ReleaseResult::Promoted,
+            _ => continue,
+        };
+        if policy.planned_release_of(&record.service).is_none() {
+            record.result = result;
+        }
+    }
 }
 
 /// The release that an entry starts or gives a new result.

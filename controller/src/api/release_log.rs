@@ -55,6 +55,9 @@ pub(super) async fn get(
     });
     let mut records = ReleaseRecords::default();
     records.releases = read.await?;
+    if let Ok(active) = app.active() {
+        release_log::end_removed(&mut records.releases, &active.compiled.policy);
+    }
     if let Some(service) = query.service.filter(|_| records.releases.is_empty()) {
         check_known(&app, &principal, &service)?;
     }

@@ -10,6 +10,9 @@ use serde_json::{Value, json};
 
 use crate::store::{HistoryEntry, NewEntry};
 
+/// What `ombre release` records without `--reason`.
+pub(crate) const USUAL_REASON: &str = "ombre release";
+
 #[derive(Clone, Debug)]
 pub(super) struct Fact {
     pub(super) service: String,
@@ -76,7 +79,7 @@ impl Fact {
             service: entry.service.clone(),
             at: entry.at,
             actor: entry.actor.clone(),
-            reason: entry.reason.clone(),
+            reason: entry.reason.clone().filter(|it| it != USUAL_REASON),
         })
     }
 

@@ -162,8 +162,11 @@ fn new_record(build: &str, first: &Fact) -> ReleaseRecord {
 }
 
 fn requested(fact: &Fact) -> Option<String> {
-    let (actor, reason) = fact.actor.as_ref().zip(fact.reason.as_ref())?;
-    Some(format!("requested by {actor} ({reason})"))
+    let actor = fact.actor.as_ref()?;
+    Some(match &fact.reason {
+        Some(reason) => format!("requested by {actor} ({reason})"),
+        None => format!("requested by {actor}"),
+    })
 }
 
 #[cfg(test)]

@@ -11,8 +11,8 @@ use ombre_release::duration::Millis;
 use crate::cli::actor::ActorArgs;
 use crate::cli::controller_client::ControllerArgs;
 use crate::cli::values::duration;
+use crate::release_log::USUAL_REASON;
 
-pub(super) const USUAL_REASON: &str = "ombre release";
 /// The default of `--timeout`.
 const TIMEOUT: Millis = Millis::from_secs(2 * 3600);
 /// The variables in which CI systems identify a run.

@@ -6,7 +6,8 @@ use std::path::Path;
 
 use reqwest::Url;
 
-use super::args::{ReleaseArgs, USUAL_REASON};
+use super::args::ReleaseArgs;
+use crate::release_log::USUAL_REASON;
 
 /// Stands for what is left out.
 const OMITTED: &str = "...";

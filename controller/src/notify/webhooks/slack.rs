@@ -290,6 +290,27 @@ mod tests {
     }
 
     #[test]
+    fn rollback_is_posted_without_the_start_of_its_release() {
+        let dir = tempfile::tempdir().unwrap();
+        let history = StoreAccess::new(dir.path(), Arc::default());
+        history.open().unwrap();
+        let channel = Channel {
+            verbosity: Verbosity::Results,
+            history: Some(Arc::new(history)),
+            ..Channel::default()
+        };
+        for (transition, is_posted) in [
+            (moved(10, 25, "ramping"), false),
+            (moved(25, 0, "failed_back"), true),
+        ] {
+            let detail = json!({ "transition": transition });
+            let entry = json!({ "id": 1, "at": 0, "service": "shop", "kind": "transition", "detail": detail });
+            let message = channel.message(&HistoryEntry::deserialize(entry).unwrap(), None);
+            assert_eq!(message.is_some(), is_posted, "{transition}");
+        }
+    }
+
+    #[test]
     fn exemplars_are_redacted_plain_text() {
         let exemplar = json!({
             "method": "GET", "path": "/users/ann@example.com", "status": 500, "ending": "server_error",

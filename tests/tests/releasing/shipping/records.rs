@@ -60,6 +60,7 @@ async fn each_release_has_a_start_a_result_and_a_row() -> Result<()> {
             newest["releases"][0]["users_affected"].as_u64() > Some(0),
             "{newest}"
         );
+        ensure!(newest["releases"][0]["reason"].is_null(), "{newest}");
         run(stack, "releases --since 2999-01-01", 0, "no releases").await?;
         run(stack, "releases shpo", 1, "did you mean").await
     })
@@ -78,4 +79,16 @@ async fn flag_restores_every_step() -> Result<()> {
             .await
     };
     quick("home: v1").arguments(&arguments).run(test).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn release_ends_with_its_rollout() -> Result<()> {
+    let test = async |stack: &mut Stack| {
+        run(stack, "release shop --build a", 0, "is the candidate").await?;
+        prints(stack, &["releases"], "running").await?;
+        stack.save_policy(SHOP)?;
+        prints(stack, &["releases"], "superseded").await?;
+        Ok(())
+    };
+    quick("home: v1").run(test).await
 }

@@ -29,9 +29,10 @@ pub(super) fn of(record: &ReleaseRecord, entry: &HistoryEntry) -> String {
         ReleaseResult::Failed => format!("build {build} got no users: {cause}"),
         _ => return entry.sentence().to_owned(),
     };
-    match record.actor.as_ref().zip(record.reason.as_ref()) {
-        Some((actor, reason)) => format!("{news}\nReleased by {actor}: {reason}"),
-        None => news,
+    match (&record.actor, &record.reason) {
+        (Some(actor), Some(reason)) => format!("{news}\nReleased by {actor}: {reason}"),
+        (Some(actor), None) => format!("{news}\nReleased by {actor}"),
+        (None, _) => news,
     }
 }
 
