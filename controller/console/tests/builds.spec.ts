@@ -66,7 +66,8 @@ test("an operator sees the jobs, and cancels one whose deployment hangs", async 
   await act(page, "Cancel the job of b1", "the job exits with 2");
   await expect.poll(() => hung.exitCode).toBe(2);
   await expect(jobs).toHaveText([/build b2: deploying to canary/]);
-  await expect(region(page, "History")).toContainText("cancelled the job of build b1");
+  await expect(region(page, "Recent releases")).toContainText("b1cancelled");
+  await expect(region(page, "Other events")).not.toContainText("b1");
 });
 
 test("a held build leads with what is wrong, and idle services count as stable", async ({ demo, page }) => {

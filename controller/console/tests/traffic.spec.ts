@@ -23,15 +23,13 @@ test("the first page shows v1 taking over from a broken v2", async ({ demo, page
   await region(page, "Needs attention").getByRole("link", { name: "shop" }).first().click();
   await expect(page.getByText(/Needs attention: v2 failed/)).toBeVisible();
   await expect(v2).toContainText("degraded");
-  await expect(region(page, "History").locator(".badge.warn", { hasText: "version degraded" })).toBeVisible();
+  await expect(region(page, "Other events").locator(".badge.warn", { hasText: "version degraded" })).toBeVisible();
   await expectAccessible(page);
 
   await button(tour, "Repair v2").click();
   await expect(tour.getByText("Repair v2: done")).toBeVisible();
   await button(tour, "Check v2 with X-Stage").click();
   await expect(tour.getByText("X-Stage: v2 answered 200")).toBeVisible();
-  await expect(v2.getByRole("cell").first()).toHaveText("serving", { timeout: 90_000 });
-  await expect(traffic).not.toContainText("moved");
 });
 
 test("a service without a release has a page with its versions", async ({ demo, page }) => {

@@ -31,6 +31,9 @@ const LOOKS: Partial<Record<CommandName, string>> = {
   rollback: "drastic",
 };
 
+/** The entries that a row of "Recent releases" sums up. */
+const STEPS = ["begun", "transition", "promoted", "build"];
+
 export function Release({ session, service }: { session: Session; service: string }) {
   const detail = useResource<"service">(`services/${service}`, { every: 2000, events: service });
   const history = useResource<"history">(`history?service=${service}`, { every: 30_000, events: service });
@@ -55,14 +58,15 @@ export function Release({ session, service }: { session: Session; service: strin
   const jobs = <Jobs jobs={builds?.jobs ?? []} mayOperate={session.may_operate} />;
   // The commands for a failed build are in that card.
   const slotsFirst = release && builds?.usage === "failed";
+  const shown = release ? entries : entries.filter((it) => !STEPS.includes(it.kind));
   const past = (
     <>
       {!slotsFirst && slots}
       {!release && <Endpoints service={service} />}
       <LastFailures history={entries} />
       <Records service={service} />
-      <Card title="History" aside={<a href={`#/history/${service}`}>All entries</a>}>
-        {history.data ? <Entries actions={actionsOf(entries).slice(0, 6)} /> : <Pending of={history} />}
+      <Card title={release ? "History" : "Other events"} aside={<a href={`#/history/${service}`}>All entries</a>}>
+        {history.data ? <Entries actions={actionsOf(shown).slice(0, 6)} /> : <Pending of={history} />}
       </Card>
     </>
   );

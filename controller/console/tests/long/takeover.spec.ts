@@ -32,6 +32,6 @@ test("a slow v2 is degraded, returns, and then breaks", async ({ demo, page, con
   await button(tour, "Repair v2").click();
   await open(page, "shop");
   await expect(health).toHaveText("serving", MINUTES);
-  await expect(region(page, "History").locator(".badge.good").first()).toHaveText("version recovered", MINUTES);
+  await expect(region(page, "Other events").locator(".badge.good").first()).toHaveText("version recovered", MINUTES);
   await inspect(page, "recovered");
 });

@@ -144,6 +144,8 @@ impl Viewer<'_> {
         let is_idle = whole.requests == 0 && whole.moved == 0;
         ends.filter(|end| !is_idle && *end > self.monitored.since)
             .map(|end| self.traffic(monitor, end.before(POINT), end))
+            // A slot forgets the requests of its last build, so zeros before its first request could be wrong.
+            .skip_while(|it| it.requests_per_second + it.moved_per_second == 0.0)
             .collect()
     }
 

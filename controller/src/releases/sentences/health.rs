@@ -122,7 +122,10 @@ pub(in crate::releases) fn episode(
     match episode.stage {
         Stage::Reverted(_) => format!("{found} at {since}; {stage}: fix {}", subject.version),
         Stage::Returning(_) => format!("{found} at {since}; {stage}"),
-        _ => format!("{found} at {since}; {stage}. To keep it serving, run {keep}"),
+        _ => format!(
+            "{found} at {since}; {stage}. To send them all to {} anyway, run {keep}",
+            subject.version
+        ),
     }
 }
 
