@@ -157,15 +157,6 @@ async fn tour(steps: &[(&str, &str)]) -> Result<String> {
     result
 }
 
-#[tokio::test]
-async fn broken_checkout_is_rolled_back_and_a_hotfix_follows() -> Result<()> {
-    let steps = [
-        ("broken", "POST /cart/checkout answered 403"),
-        ("hotfix", "hotfix-2 serves all users"),
-    ];
-    tour(&steps).await.map(drop)
-}
-
 async fn printed_address(demo: &Process, label: &str) -> Result<String> {
     eventually(3 * SOON, "the demo prints its addresses", async || {
         let log = demo.log();
@@ -176,7 +167,30 @@ async fn printed_address(demo: &Process, label: &str) -> Result<String> {
 }
 
 mod long {
+    use std::fs::{self, Permissions};
+    use std::os::unix::fs::PermissionsExt;
+
     use super::*;
+
+    #[test]
+    fn demo_waits_for_an_envoy_that_starts_slowly() -> Result<()> {
+        let (dir, programs) = (tempfile::tempdir()?, tempfile::tempdir()?);
+        let slow_envoy = programs.path().join("envoy");
+        let script = format!(
+            "#!/bin/sh\n[ \"$1\" = --version ] || sleep {}\nexec '{}' \"$@\"\n",
+            SOON.as_secs() + 5,
+            binaries::envoy()?.display()
+        );
+        fs::write(&slow_envoy, script)?;
+        fs::set_permissions(&slow_envoy, Permissions::from_mode(0o755))?;
+
+        let output = demo(&dir)?
+            .env("ENVOY_PATH", slow_envoy)
+            .args(["--check", "--seconds", "1"])
+            .output()?;
+        ensure!(output.status.success(), "{output:?}");
+        Ok(())
+    }
 
     #[tokio::test]
     async fn v1_takes_over_with_the_module() -> Result<()> {
@@ -267,5 +281,14 @@ mod long {
         // Only writes fail.
         ensure!(errors.sum::<u64>() < 5, "{printed}");
         Ok(())
+    }
+
+    #[tokio::test]
+    async fn broken_checkout_is_rolled_back_and_a_hotfix_follows() -> Result<()> {
+        let steps = [
+            ("broken", "POST /cart/checkout answered 403"),
+            ("hotfix", "hotfix-2 serves all users"),
+        ];
+        tour(&steps).await.map(drop)
     }
 }

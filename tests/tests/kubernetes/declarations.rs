@@ -51,27 +51,6 @@ impl Team {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn advised_commit_ships_its_build_and_excuses_no_other() -> Result<()> {
-    let team = Team::start(true).await?;
-    let _load = team.browse()?;
-    let build = "image=shop:retyped";
-    team.upgrade(&format!("{build},{DEADLINE}")).await?;
-    let lines = team.advised_lines().await?;
-
-    team.declare(build, &lines).await?;
-    team.prints(DESCRIBE, &format!("this template declares `{RETYPED}`"))
-        .await?;
-    team.ends(0, "is released").await?;
-    team.history_has("is promoted", RETYPED).await?;
-
-    // This build changes the type back.
-    team.declare(&format!("image=shop:3,{DEADLINE}"), &lines)
-        .await?;
-    ensure!(team.advised_lines().await? != lines);
-    team.stayed_out("shop:3").await
-}
-
 mod long {
     use super::*;
 
@@ -154,5 +133,26 @@ mod long {
         team.declare("image=shop:broken", RETYPED).await?;
         team.ends(2, "FailedBack").await?;
         team.history_has("rolled back", RETYPED).await
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn advised_commit_ships_its_build_and_excuses_no_other() -> Result<()> {
+        let team = Team::start(true).await?;
+        let _load = team.browse()?;
+        let build = "image=shop:retyped";
+        team.upgrade(&format!("{build},{DEADLINE}")).await?;
+        let lines = team.advised_lines().await?;
+
+        team.declare(build, &lines).await?;
+        team.prints(DESCRIBE, &format!("this template declares `{RETYPED}`"))
+            .await?;
+        team.ends(0, "is released").await?;
+        team.history_has("is promoted", RETYPED).await?;
+
+        // This build changes the type back.
+        team.declare(&format!("image=shop:3,{DEADLINE}"), &lines)
+            .await?;
+        ensure!(team.advised_lines().await? != lines);
+        team.stayed_out("shop:3").await
     }
 }

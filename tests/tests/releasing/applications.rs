@@ -64,27 +64,6 @@ async fn refused_login_is_rolled_back_and_its_fix_promoted() -> Result<()> {
     promotes(&mut site, "4.2-trusted").await
 }
 
-#[tokio::test]
-async fn cold_cache_of_persisted_queries_is_promoted() -> Result<()> {
-    let mut site = start(Application::Apollo, "first", TRAFFIC).await?;
-    promotes(&mut site, "same").await
-}
-
-#[tokio::test]
-async fn refused_grpc_method_is_named_and_rolled_back() -> Result<()> {
-    let traffic = Traffic {
-        rate: 200.0,
-        rare: 0.01,
-    };
-    let mut site = start(Application::Grpc, "first", traffic).await?;
-    let shipment = rolls_back(&mut site, "limit", TIMEOUT).await?;
-    ensure!(
-        shipment.explanation.contains("/shop.Orders/Place"),
-        "{shipment}"
-    );
-    Ok(())
-}
-
 #[tokio::test(flavor = "multi_thread")]
 async fn open_tabs_outlive_every_step_and_the_watch() -> Result<()> {
     let mut site = Site::start(SiteSettings {
@@ -362,5 +341,26 @@ mod long {
         let shipment = site.release("next", TIMEOUT).await?;
         ensure!(shipment.verdict == Verdict::Promoted, "{shipment}");
         Ok(())
+    }
+
+    #[tokio::test]
+    async fn refused_grpc_method_is_named_and_rolled_back() -> Result<()> {
+        let traffic = Traffic {
+            rate: 200.0,
+            rare: 0.01,
+        };
+        let mut site = start(Application::Grpc, "first", traffic).await?;
+        let shipment = rolls_back(&mut site, "limit", TIMEOUT).await?;
+        ensure!(
+            shipment.explanation.contains("/shop.Orders/Place"),
+            "{shipment}"
+        );
+        Ok(())
+    }
+
+    #[tokio::test]
+    async fn cold_cache_of_persisted_queries_is_promoted() -> Result<()> {
+        let mut site = start(Application::Apollo, "first", TRAFFIC).await?;
+        promotes(&mut site, "same").await
     }
 }

@@ -66,13 +66,6 @@ async fn unchanged() -> Result<Shop> {
     Shop::start(build.clone(), build).await
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn writes_to_a_collector_are_traffic() -> Result<()> {
-    let shop = unchanged().await?;
-    let _load = shop.send([Ask::new("POST", "/v1/metrics")])?;
-    shop.releases(0, "It failed 0 of")
-}
-
 mod long {
     use super::*;
 
@@ -82,5 +75,12 @@ mod long {
         let agent = "Mozilla/5.0 (compatible; Cloudflare-Traffic-Manager/1.0)";
         let _load = shop.send([Ask::get("/").header("user-agent", agent)])?;
         shop.releases(2, "health checks or other probes")
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn writes_to_a_collector_are_traffic() -> Result<()> {
+        let shop = unchanged().await?;
+        let _load = shop.send([Ask::new("POST", "/v1/metrics")])?;
+        shop.releases(0, "It failed 0 of")
     }
 }

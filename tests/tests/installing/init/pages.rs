@@ -170,24 +170,6 @@ async fn old_files_of_moved_pages_do_not_count_against_the_build() -> Result<()>
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn build_is_judged_on_a_few_open_pages_when_nobody_navigates() -> Result<()> {
-    let (site, canary) = shop("weight: 10, within: 20s, watch: 1s").await?;
-    let load = open_pages(&site, &[Ask::new("POST", "/call")]).await?;
-    canary.set_faults(failing());
-    site.prints(
-        "release shop --build bad --wait",
-        2,
-        "old pages cannot use the new build",
-    )?;
-    let lost = canary.counts().failed;
-    ensure!((1..=30).contains(&lost), "{lost}");
-    canary.set_faults(Faults::default());
-    replace(&canary, application("new")).await?;
-    site.prints("release shop --build good --wait", 0, "is promoted")?;
-    load.stop().await.map(drop)
-}
-
-#[tokio::test(flavor = "multi_thread")]
 async fn page_and_api_of_a_group_move_together() -> Result<()> {
     let mut site = Site::new(&["ui", "api"]).await?;
     let canary = Upstream::start("canary", ([127, 0, 0, 1], 0).into()).await?;
@@ -290,4 +272,26 @@ async fn color_in_the_url_covers_the_whole_page() -> Result<()> {
     ensure!(next.decision("version") == Some("home"), next.seen());
     ensure!(browser.ask(&call(pin)).await?.body == b"old");
     Ok(())
+}
+
+mod long {
+    use super::*;
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn build_is_judged_on_a_few_open_pages_when_nobody_navigates() -> Result<()> {
+        let (site, canary) = shop("weight: 10, within: 20s, watch: 1s").await?;
+        let load = open_pages(&site, &[Ask::new("POST", "/call")]).await?;
+        canary.set_faults(failing());
+        site.prints(
+            "release shop --build bad --wait",
+            2,
+            "old pages cannot use the new build",
+        )?;
+        let lost = canary.counts().failed;
+        ensure!((1..=30).contains(&lost), "{lost}");
+        canary.set_faults(Faults::default());
+        replace(&canary, application("new")).await?;
+        site.prints("release shop --build good --wait", 0, "is promoted")?;
+        load.stop().await.map(drop)
+    }
 }

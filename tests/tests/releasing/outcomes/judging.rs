@@ -103,33 +103,6 @@ async fn services_with_the_same_clusters_are_judged_apart() -> Result<()> {
     without_statistics(&both).run(test).await
 }
 
-#[tokio::test]
-async fn user_who_asks_for_a_missing_page_decides_nothing() -> Result<()> {
-    let test = async |stack: &mut Stack| {
-        let conduct = |path: &str, _| Conduct::Status(if path == "/shop/gone" { 404 } else { 200 });
-        let _v1 = Misbehaving::in_place_of(&stack.v1, conduct).await?;
-        let _v2 = Misbehaving::in_place_of(&stack.v2, conduct).await?;
-        let mut number = 0;
-        let bot = eventually(LONG, "a user of v2 is found", async || {
-            number += 1;
-            let id = format!("bot-{number}");
-            let answer = stack
-                .ask(&Ask::get("/shop/a").header("x-user-id", &id))
-                .await?;
-            ensure!(answer.decision("version") == Some("v2"));
-            Ok(Ask::get("/shop/gone").header("x-user-id", id))
-        });
-        let bot = vec![Shot::new("bot", bot.await?, None)];
-        let _users = Load::start(stack.envoy.address(), 4, PACE, users())?;
-        let _bot = Load::start(stack.envoy.address(), 1, PACE, bot)?;
-        phase(stack, "stable").await?;
-        let moves = transitions(stack).await?;
-        ensure!(!format!("{moves:?}").contains("failed_back"), "{moves:#?}");
-        Ok(())
-    };
-    without_statistics(&policy(50, "5s")).run(test).await
-}
-
 mod long {
     use super::*;
 
@@ -152,5 +125,33 @@ mod long {
     #[tokio::test]
     async fn equal_impatience_lets_the_candidate_ramp() -> Result<()> {
         ends_in("stable", "2s", Conduct::Hang, Conduct::Hang).await
+    }
+
+    #[tokio::test]
+    async fn user_who_asks_for_a_missing_page_decides_nothing() -> Result<()> {
+        let test = async |stack: &mut Stack| {
+            let conduct =
+                |path: &str, _| Conduct::Status(if path == "/shop/gone" { 404 } else { 200 });
+            let _v1 = Misbehaving::in_place_of(&stack.v1, conduct).await?;
+            let _v2 = Misbehaving::in_place_of(&stack.v2, conduct).await?;
+            let mut number = 0;
+            let bot = eventually(LONG, "a user of v2 is found", async || {
+                number += 1;
+                let id = format!("bot-{number}");
+                let answer = stack
+                    .ask(&Ask::get("/shop/a").header("x-user-id", &id))
+                    .await?;
+                ensure!(answer.decision("version") == Some("v2"));
+                Ok(Ask::get("/shop/gone").header("x-user-id", id))
+            });
+            let bot = vec![Shot::new("bot", bot.await?, None)];
+            let _users = Load::start(stack.envoy.address(), 4, PACE, users())?;
+            let _bot = Load::start(stack.envoy.address(), 1, PACE, bot)?;
+            phase(stack, "stable").await?;
+            let moves = transitions(stack).await?;
+            ensure!(!format!("{moves:?}").contains("failed_back"), "{moves:#?}");
+            Ok(())
+        };
+        without_statistics(&policy(50, "5s")).run(test).await
     }
 }

@@ -71,38 +71,6 @@ fn failing_writes() -> Faults {
 }
 
 #[tokio::test]
-async fn build_that_fails_versioned_clients_is_rolled_back() -> Result<()> {
-    setup(&manual_policy(50))
-        .run(async |stack| {
-            let versioned = (200..400).map(|user| {
-                Ask::new("POST", "/shop/b")
-                    .header("x-api-version", "v1")
-                    .header("x-user-id", user.to_string())
-            });
-            let shots = versioned
-                .map(|ask| Shot::new("versioned", ask, None))
-                .collect();
-            let _loads = [
-                traffic(stack)?,
-                Load::start(stack.envoy.address(), 1, PACE, shots)?,
-            ];
-            for slot in ["v2", "v1"] {
-                upstream(stack, slot).set_faults(failing_writes());
-                run(
-                    stack,
-                    &format!("release shop --build on-{slot} -- true"),
-                    2,
-                    "POST /shop/b -> 500",
-                )
-                .await?;
-                repair(stack, slot).await?;
-            }
-            Ok(())
-        })
-        .await
-}
-
-#[tokio::test]
 async fn experiment_ends_with_its_build() -> Result<()> {
     setup(&(manual_policy(0) + ON_CANDIDATE))
         .run(async |stack| {
@@ -277,6 +245,38 @@ mod long {
                         );
                         Ok(())
                     })
+                    .await?;
+                    repair(stack, slot).await?;
+                }
+                Ok(())
+            })
+            .await
+    }
+
+    #[tokio::test]
+    async fn build_that_fails_versioned_clients_is_rolled_back() -> Result<()> {
+        setup(&manual_policy(50))
+            .run(async |stack| {
+                let versioned = (200..400).map(|user| {
+                    Ask::new("POST", "/shop/b")
+                        .header("x-api-version", "v1")
+                        .header("x-user-id", user.to_string())
+                });
+                let shots = versioned
+                    .map(|ask| Shot::new("versioned", ask, None))
+                    .collect();
+                let _loads = [
+                    traffic(stack)?,
+                    Load::start(stack.envoy.address(), 1, PACE, shots)?,
+                ];
+                for slot in ["v2", "v1"] {
+                    upstream(stack, slot).set_faults(failing_writes());
+                    run(
+                        stack,
+                        &format!("release shop --build on-{slot} -- true"),
+                        2,
+                        "POST /shop/b -> 500",
+                    )
                     .await?;
                     repair(stack, slot).await?;
                 }

@@ -137,21 +137,6 @@ const fn status(status: StatusCode) -> Reply {
     }
 }
 
-#[tokio::test]
-async fn declared_successes_of_the_only_endpoint_are_traffic() -> Result<()> {
-    let test = async |stack: &mut Stack| {
-        let _load = traffic(stack)?;
-        run(
-            stack,
-            "release shop --build 1 --wait --expect /shop/**",
-            0,
-            "which rules out an error ratio",
-        )
-        .await
-    };
-    setup("10s").run(test).await
-}
-
 mod long {
     use super::*;
 
@@ -233,5 +218,20 @@ mod long {
             },
         );
         commit.needs("POST /shop/orders 200'").await
+    }
+
+    #[tokio::test]
+    async fn declared_successes_of_the_only_endpoint_are_traffic() -> Result<()> {
+        let test = async |stack: &mut Stack| {
+            let _load = traffic(stack)?;
+            run(
+                stack,
+                "release shop --build 1 --wait --expect /shop/**",
+                0,
+                "which rules out an error ratio",
+            )
+            .await
+        };
+        setup("10s").run(test).await
     }
 }

@@ -7,42 +7,6 @@ use super::home::{deployed, line, with_home};
 use super::*;
 
 #[tokio::test]
-async fn undo_deploys_home_after_its_open_requests() -> Result<()> {
-    with_home(async |stack| {
-        let load = traffic(stack)?;
-        run(stack, &line("--build a --drain 1h"), 0, "stable on v1").await?;
-        deployed(stack, "v2=a v1=a").await?;
-        stack.v1.set_faults(Faults {
-            hang: 1.0,
-            only_writes: true,
-            ..Faults::default()
-        });
-        let mut client = std::net::TcpStream::connect(stack.envoy.address())?;
-        std::io::Write::write_all(
-            &mut client,
-            b"POST /shop/a HTTP/1.1\r\nhost: shop\r\ncontent-length: 9\r\n\r\n",
-        )?;
-        run(
-            stack,
-            &line("--undo --build first --drain 1h --timeout 12s"),
-            3,
-            "v1 is draining",
-        )
-        .await?;
-        deployed(stack, "v2=first").await?;
-        run(
-            stack,
-            &line("--undo --build first --drain 5s"),
-            0,
-            "stable on v1",
-        )
-        .await?;
-        load.stop().await?.check()
-    })
-    .await
-}
-
-#[tokio::test]
 async fn canary_is_stopped_whenever_it_has_no_users() -> Result<()> {
     with_home(async |stack| {
         let _load = traffic(stack)?;
@@ -69,4 +33,44 @@ async fn canary_is_stopped_whenever_it_has_no_users() -> Result<()> {
         deployed(stack, "").await
     })
     .await
+}
+
+mod long {
+    use super::*;
+
+    #[tokio::test]
+    async fn undo_deploys_home_after_its_open_requests() -> Result<()> {
+        with_home(async |stack| {
+            let load = traffic(stack)?;
+            run(stack, &line("--build a --drain 1h"), 0, "stable on v1").await?;
+            deployed(stack, "v2=a v1=a").await?;
+            stack.v1.set_faults(Faults {
+                hang: 1.0,
+                only_writes: true,
+                ..Faults::default()
+            });
+            let mut client = std::net::TcpStream::connect(stack.envoy.address())?;
+            std::io::Write::write_all(
+                &mut client,
+                b"POST /shop/a HTTP/1.1\r\nhost: shop\r\ncontent-length: 9\r\n\r\n",
+            )?;
+            run(
+                stack,
+                &line("--undo --build first --drain 1h --timeout 12s"),
+                3,
+                "v1 is draining",
+            )
+            .await?;
+            deployed(stack, "v2=first").await?;
+            run(
+                stack,
+                &line("--undo --build first --drain 5s"),
+                0,
+                "stable on v1",
+            )
+            .await?;
+            load.stop().await?.check()
+        })
+        .await
+    }
 }

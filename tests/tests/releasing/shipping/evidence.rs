@@ -131,48 +131,6 @@ async fn missing_cors_header_is_rolled_back() -> Result<()> {
 }
 
 #[tokio::test]
-async fn health_checks_are_no_traffic() -> Result<()> {
-    let test = async |stack: &mut Stack| {
-        let monitor = Ask::get("/shop/a").header("user-agent", "ELB-HealthChecker/2.0");
-        let _load = strangers(stack, &[Ask::get("/shop/healthz"), monitor])?;
-        for (build, rollout, disabled, code, expected) in [
-            (
-                "a --slot v2",
-                "on_no_traffic: withdraw",
-                "",
-                2,
-                "it needs traffic, or `rollout.on_no_traffic: promote`",
-            ),
-            (
-                "b --slot v2",
-                "",
-                "",
-                0,
-                "probes reached it. Warning: nothing shows that it works",
-            ),
-            (
-                "c --slot v1",
-                "on_no_traffic: withdraw",
-                "probes",
-                0,
-                "It failed 0 of",
-            ),
-        ] {
-            change(stack, &format!("within: 4s, {rollout}"), disabled).await?;
-            run(
-                stack,
-                &format!("release shop --wait --build {build}"),
-                code,
-                expected,
-            )
-            .await?;
-        }
-        Ok(())
-    };
-    setup("2m").run(test).await
-}
-
-#[tokio::test]
 async fn compressed_statuses_earn_no_step_and_no_bound() -> Result<()> {
     let test = async |stack: &mut Stack| {
         let kind = "application/grpc-web+proto";
@@ -224,4 +182,50 @@ async fn requests_without_an_identity_are_not_users() -> Result<()> {
         ends(job, 0, "requests, most of them without an identity").await
     };
     setup("2m").run(test).await
+}
+
+mod long {
+    use super::*;
+
+    #[tokio::test]
+    async fn health_checks_are_no_traffic() -> Result<()> {
+        let test = async |stack: &mut Stack| {
+            let monitor = Ask::get("/shop/a").header("user-agent", "ELB-HealthChecker/2.0");
+            let _load = strangers(stack, &[Ask::get("/shop/healthz"), monitor])?;
+            for (build, rollout, disabled, code, expected) in [
+                (
+                    "a --slot v2",
+                    "on_no_traffic: withdraw",
+                    "",
+                    2,
+                    "it needs traffic, or `rollout.on_no_traffic: promote`",
+                ),
+                (
+                    "b --slot v2",
+                    "",
+                    "",
+                    0,
+                    "probes reached it. Warning: nothing shows that it works",
+                ),
+                (
+                    "c --slot v1",
+                    "on_no_traffic: withdraw",
+                    "probes",
+                    0,
+                    "It failed 0 of",
+                ),
+            ] {
+                change(stack, &format!("within: 4s, {rollout}"), disabled).await?;
+                run(
+                    stack,
+                    &format!("release shop --wait --build {build}"),
+                    code,
+                    expected,
+                )
+                .await?;
+            }
+            Ok(())
+        };
+        setup("2m").run(test).await
+    }
 }

@@ -3,63 +3,6 @@
 use super::*;
 
 #[tokio::test]
-async fn all_users_by_a_command_are_still_judged() -> Result<()> {
-    for keys in ["ramp: manual", "ramp: manual, home: v1"] {
-        quick(keys)
-            .run(async |stack| {
-                stack.v2.set_faults(failing());
-                for (build, code, outcome) in [
-                    ("bad", 2, "build bad rolled back"),
-                    ("good", 0, "is promoted"),
-                ] {
-                    let line = format!("release shop --build {build}");
-                    run(stack, &line, 0, "is the candidate").await?;
-                    set_weight(stack, 100.0).await?;
-                    let load = traffic(stack)?;
-                    run(stack, &format!("{line} --wait"), code, outcome).await?;
-                    load.stop().await?;
-                    stack.v2.set_faults(Faults::default());
-                }
-                Ok(())
-            })
-            .await?;
-    }
-    Ok(())
-}
-
-#[tokio::test]
-async fn undo_to_a_stopped_slot_is_reverted() -> Result<()> {
-    for keys in ["", "home: v1"] {
-        quick(keys)
-            .run(async |stack| {
-                let _load = traffic(stack)?;
-                run(stack, "release shop --build 1 --wait", 0, "is promoted").await?;
-                run(stack, "release shop --undo --wait", 0, "v1 is stable").await?;
-                run(stack, "release shop --undo", 0, "build 1 on v2 is stable").await?;
-                stack.v1.close();
-                run(
-                    stack,
-                    "release shop --undo --wait",
-                    2,
-                    "the undo was reverted",
-                )
-                .await?;
-                serves(stack, "v2").await?;
-                run(stack, "release shop --build 1", 0, "is promoted").await?;
-                run(
-                    stack,
-                    "override send shop v2 --to v1 --reason why",
-                    1,
-                    "is the idle slot",
-                )
-                .await
-            })
-            .await?;
-    }
-    Ok(())
-}
-
-#[tokio::test]
 async fn build_that_fails_during_its_watch_is_rolled_back() -> Result<()> {
     for keys in ["watch: 2m", "watch: 2m, home: v1"] {
         quick(keys)
@@ -89,45 +32,6 @@ async fn build_that_fails_during_its_watch_is_rolled_back() -> Result<()> {
             .await?;
     }
     Ok(())
-}
-
-#[tokio::test]
-async fn stable_build_that_fails_raises_an_alert() -> Result<()> {
-    quick("")
-        .run(async |stack| {
-            let _load = traffic(stack)?;
-            run(stack, "release shop --build 1 --wait", 0, "is promoted").await?;
-            let mut queued = start(stack, "release shop --idle --wait")?;
-            stack.v2.set_faults(failing());
-            for command in ["status", "history"] {
-                prints(
-                    stack,
-                    &[command, "shop"],
-                    "run `ombre release shop --undo --build BUILD -- DEPLOY`",
-                )
-                .await?;
-            }
-            let (_, metrics) = stack.controller.text("/metrics").await?;
-            ensure!(metrics.contains("ombre_stable_builds_failing 1"));
-            serves(stack, "v2").await?;
-            run(stack, "rollback shop --reason errors", 0, "v1 is stable").await?;
-            run(stack, "rollback shop --reason again", 1, "has no candidate").await?;
-            serves(stack, "v1").await?;
-            ensure!(
-                queued.try_wait()?.is_none(),
-                "another pipeline has taken the slot"
-            );
-            queued.kill()?;
-            queued.wait()?;
-            run(
-                stack,
-                "release shop --idle --timeout 7s",
-                0,
-                "keeps its build until",
-            )
-            .await
-        })
-        .await
 }
 
 #[tokio::test]
@@ -242,4 +146,104 @@ async fn slot_that_refuses_everything_does_not_keep_the_users() -> Result<()> {
             .await
         })
         .await
+}
+
+mod long {
+    use super::*;
+
+    #[tokio::test]
+    async fn all_users_by_a_command_are_still_judged() -> Result<()> {
+        for keys in ["ramp: manual", "ramp: manual, home: v1"] {
+            quick(keys)
+                .run(async |stack| {
+                    stack.v2.set_faults(failing());
+                    for (build, code, outcome) in [
+                        ("bad", 2, "build bad rolled back"),
+                        ("good", 0, "is promoted"),
+                    ] {
+                        let line = format!("release shop --build {build}");
+                        run(stack, &line, 0, "is the candidate").await?;
+                        set_weight(stack, 100.0).await?;
+                        let load = traffic(stack)?;
+                        run(stack, &format!("{line} --wait"), code, outcome).await?;
+                        load.stop().await?;
+                        stack.v2.set_faults(Faults::default());
+                    }
+                    Ok(())
+                })
+                .await?;
+        }
+        Ok(())
+    }
+
+    #[tokio::test]
+    async fn stable_build_that_fails_raises_an_alert() -> Result<()> {
+        quick("")
+            .run(async |stack| {
+                let _load = traffic(stack)?;
+                run(stack, "release shop --build 1 --wait", 0, "is promoted").await?;
+                let mut queued = start(stack, "release shop --idle --wait")?;
+                stack.v2.set_faults(failing());
+                for command in ["status", "history"] {
+                    prints(
+                        stack,
+                        &[command, "shop"],
+                        "run `ombre release shop --undo --build BUILD -- DEPLOY`",
+                    )
+                    .await?;
+                }
+                let (_, metrics) = stack.controller.text("/metrics").await?;
+                ensure!(metrics.contains("ombre_stable_builds_failing 1"));
+                serves(stack, "v2").await?;
+                run(stack, "rollback shop --reason errors", 0, "v1 is stable").await?;
+                run(stack, "rollback shop --reason again", 1, "has no candidate").await?;
+                serves(stack, "v1").await?;
+                ensure!(
+                    queued.try_wait()?.is_none(),
+                    "another pipeline has taken the slot"
+                );
+                queued.kill()?;
+                queued.wait()?;
+                run(
+                    stack,
+                    "release shop --idle --timeout 7s",
+                    0,
+                    "keeps its build until",
+                )
+                .await
+            })
+            .await
+    }
+
+    #[tokio::test]
+    async fn undo_to_a_stopped_slot_is_reverted() -> Result<()> {
+        for keys in ["", "home: v1"] {
+            quick(keys)
+                .run(async |stack| {
+                    let _load = traffic(stack)?;
+                    run(stack, "release shop --build 1 --wait", 0, "is promoted").await?;
+                    run(stack, "release shop --undo --wait", 0, "v1 is stable").await?;
+                    run(stack, "release shop --undo", 0, "build 1 on v2 is stable").await?;
+                    stack.v1.close();
+                    run(
+                        stack,
+                        "release shop --undo --wait",
+                        2,
+                        "the undo was reverted",
+                    )
+                    .await?;
+                    serves(stack, "v2").await?;
+                    run(stack, "release shop --build 1", 0, "is promoted").await?;
+                    run(
+                        stack,
+                        "override send shop v2 --to v1 --reason why",
+                        1,
+                        "is the idle slot",
+                    )
+                    .await
+                })
+                .await?;
+        }
+        Ok(())
+    }
 }

@@ -91,90 +91,6 @@ async fn one_line_brings_only_good_builds_home() -> Result<()> {
 }
 
 #[tokio::test]
-async fn canary_keeps_the_users_until_home_is_up() -> Result<()> {
-    with_home(async |stack| {
-        let _load = traffic(stack)?;
-        run(
-            stack,
-            "release shop --build a -- ./missing",
-            1,
-            "v1 serves all users",
-        )
-        .await?;
-        fs::write(stack.dir().join("fail-v1"), "")?;
-        run(
-            stack,
-            &line("--build a"),
-            1,
-            "exit status: 7; build a on v2 serves all users",
-        )
-        .await?;
-        fs::remove_file(stack.dir().join("fail-v1"))?;
-        stack.v1.set_faults(failing());
-        run(
-            stack,
-            &line("--build a"),
-            1,
-            "the users did not return to v1; build a on v2 serves",
-        )
-        .await?;
-        serves(stack, "v2").await?;
-        run(
-            stack,
-            "wait shop --build-id a --for promoted",
-            0,
-            "is promoted",
-        )
-        .await?;
-        run(
-            stack,
-            &line("--build b"),
-            1,
-            "--build a -- DEPLOY`), or pass `--force`",
-        )
-        .await?;
-        stack.v1.set_faults(Faults::default());
-        run(stack, &line("--build b --force"), 0, "stable on v1").await?;
-        deployed(stack, "v2=a v1=a v1=a v1=b").await
-    })
-    .await
-}
-
-#[tokio::test]
-async fn killed_pipeline_stops_deploying_before_the_next_begins() -> Result<()> {
-    with_home(async |stack| {
-        let load = traffic(stack)?;
-        fs::write(stack.dir().join("block-v1"), "")?;
-        let job = start(stack, &line("--build a"))?;
-        deployed(stack, "v2=a v1=a").await?;
-        kill_process(Pid::from_child(&job), Signal::INT)?;
-        ends(job, 1, "it was interrupted; build a on v2 serves").await?;
-        let mut killed = start(stack, &line("--build a"))?;
-        deployed(stack, "interrupted v1=a").await?;
-        stack.controller.restart()?;
-        stack.controller.healthy().await?;
-        run(
-            stack,
-            &line("--build a --force --timeout 5s"),
-            3,
-            "v1 is being deployed to",
-        )
-        .await?;
-        let rerun = start(stack, &line("--build a"))?;
-        killed.kill()?;
-        killed.wait()?;
-        deployed(stack, "stopped v1=a").await?;
-        let next = start(stack, &line("--build b"))?;
-        fs::remove_file(stack.dir().join("block-v1"))?;
-        ends(rerun, 0, "stable on v1").await?;
-        ends(next, 0, "stable on v1").await?;
-        deployed(stack, "v2=b v1=b").await?;
-        load.stop().await?.check()
-    })
-    .await
-}
-
-#[tokio::test]
 async fn separate_commands_finish_under_an_adopted_home() -> Result<()> {
     quick("watch: 1s")
         .run(async |stack| {
@@ -206,43 +122,6 @@ async fn separate_commands_finish_under_an_adopted_home() -> Result<()> {
 }
 
 #[tokio::test]
-async fn pause_keeps_the_way_back_and_undo_repairs_home() -> Result<()> {
-    with_home(async |stack| {
-        let _load = traffic(stack)?;
-        run(stack, &line("--build a"), 0, "stable on v1").await?;
-        fs::write(stack.dir().join("fail-v1"), "")?;
-        stack
-            .change_policy(&quick_policy("home: v1, watch: 1s, ramp: manual"))
-            .await?;
-        let job = start(stack, &line("--build b"))?;
-        prints(stack, &["status", "shop"], "build b on v2 is the candidate").await?;
-        run(stack, "pause shop --reason doubts", 0, "paused build b").await?;
-        set_weight(stack, 100.0).await?;
-        prints(stack, &["status", "shop"], "pause or blackout prolongs it").await?;
-        run(
-            stack,
-            &line("--undo"),
-            1,
-            "end that with `ombre rollback shop`",
-        )
-        .await?;
-        deployed(stack, "v2=a v1=a v2=b").await?;
-        run(stack, "resume shop --reason fine", 0, "").await?;
-        ends(job, 1, "build b on v2 serves all users").await?;
-        fs::remove_file(stack.dir().join("fail-v1"))?;
-        run(
-            stack,
-            &line("--undo"),
-            0,
-            "build a is promoted, and stable on v1",
-        )
-        .await?;
-        deployed(stack, "v1=b v1=a").await
-    })
-    .await
-}
-
-#[tokio::test]
 async fn failing_build_is_not_deployed_to_home() -> Result<()> {
     with_home(async |stack| {
         let _load = traffic(stack)?;
@@ -261,31 +140,6 @@ async fn failing_build_is_not_deployed_to_home() -> Result<()> {
         Ok(())
     })
     .await
-}
-
-#[tokio::test]
-async fn users_return_home_if_a_reboot_leaves_the_canary_down() -> Result<()> {
-    for (watch, status) in [("1s", "v1 is reserved"), ("5m", "is being watched")] {
-        with_deploy(quick(&format!("home: v1, watch: {watch}")), async |stack| {
-            let _load = traffic(stack)?;
-            fs::write(stack.dir().join("block-v1"), "")?;
-            let mut job = start(stack, &line("--build a"))?;
-            prints(stack, &["status", "shop"], status).await?;
-            job.kill()?;
-            job.wait()?;
-            stack.controller.kill()?;
-            stack.v2.close();
-            stack.envoy.restart()?;
-            stack.controller.restart()?;
-            stack.envoy.ready().await?;
-            stack.controller.healthy().await?;
-            serves(stack, "v1").await?;
-            run(stack, &line("--build a"), 2, "v1 is stable. Use `--retry`").await
-        })
-        .await
-        .context(status)?;
-    }
-    Ok(())
 }
 
 mod long {
@@ -355,6 +209,152 @@ mod long {
                 "--undo --build a --",
             )
             .await?;
+            load.stop().await?.check()
+        })
+        .await
+    }
+
+    #[tokio::test]
+    async fn canary_keeps_the_users_until_home_is_up() -> Result<()> {
+        with_home(async |stack| {
+            let _load = traffic(stack)?;
+            run(
+                stack,
+                "release shop --build a -- ./missing",
+                1,
+                "v1 serves all users",
+            )
+            .await?;
+            fs::write(stack.dir().join("fail-v1"), "")?;
+            run(
+                stack,
+                &line("--build a"),
+                1,
+                "exit status: 7; build a on v2 serves all users",
+            )
+            .await?;
+            fs::remove_file(stack.dir().join("fail-v1"))?;
+            stack.v1.set_faults(failing());
+            run(
+                stack,
+                &line("--build a"),
+                1,
+                "the users did not return to v1; build a on v2 serves",
+            )
+            .await?;
+            serves(stack, "v2").await?;
+            run(
+                stack,
+                "wait shop --build-id a --for promoted",
+                0,
+                "is promoted",
+            )
+            .await?;
+            run(
+                stack,
+                &line("--build b"),
+                1,
+                "--build a -- DEPLOY`), or pass `--force`",
+            )
+            .await?;
+            stack.v1.set_faults(Faults::default());
+            run(stack, &line("--build b --force"), 0, "stable on v1").await?;
+            deployed(stack, "v2=a v1=a v1=a v1=b").await
+        })
+        .await
+    }
+
+    #[tokio::test]
+    async fn pause_keeps_the_way_back_and_undo_repairs_home() -> Result<()> {
+        with_home(async |stack| {
+            let _load = traffic(stack)?;
+            run(stack, &line("--build a"), 0, "stable on v1").await?;
+            fs::write(stack.dir().join("fail-v1"), "")?;
+            stack
+                .change_policy(&quick_policy("home: v1, watch: 1s, ramp: manual"))
+                .await?;
+            let job = start(stack, &line("--build b"))?;
+            prints(stack, &["status", "shop"], "build b on v2 is the candidate").await?;
+            run(stack, "pause shop --reason doubts", 0, "paused build b").await?;
+            set_weight(stack, 100.0).await?;
+            prints(stack, &["status", "shop"], "pause or blackout prolongs it").await?;
+            run(
+                stack,
+                &line("--undo"),
+                1,
+                "end that with `ombre rollback shop`",
+            )
+            .await?;
+            deployed(stack, "v2=a v1=a v2=b").await?;
+            run(stack, "resume shop --reason fine", 0, "").await?;
+            ends(job, 1, "build b on v2 serves all users").await?;
+            fs::remove_file(stack.dir().join("fail-v1"))?;
+            run(
+                stack,
+                &line("--undo"),
+                0,
+                "build a is promoted, and stable on v1",
+            )
+            .await?;
+            deployed(stack, "v1=b v1=a").await
+        })
+        .await
+    }
+
+    #[tokio::test]
+    async fn users_return_home_if_a_reboot_leaves_the_canary_down() -> Result<()> {
+        for (watch, status) in [("1s", "v1 is reserved"), ("5m", "is being watched")] {
+            with_deploy(quick(&format!("home: v1, watch: {watch}")), async |stack| {
+                let _load = traffic(stack)?;
+                fs::write(stack.dir().join("block-v1"), "")?;
+                let mut job = start(stack, &line("--build a"))?;
+                prints(stack, &["status", "shop"], status).await?;
+                job.kill()?;
+                job.wait()?;
+                stack.controller.kill()?;
+                stack.v2.close();
+                stack.envoy.restart()?;
+                stack.controller.restart()?;
+                stack.envoy.ready().await?;
+                stack.controller.healthy().await?;
+                serves(stack, "v1").await?;
+                run(stack, &line("--build a"), 2, "v1 is stable. Use `--retry`").await
+            })
+            .await
+            .context(status)?;
+        }
+        Ok(())
+    }
+
+    #[tokio::test]
+    async fn killed_pipeline_stops_deploying_before_the_next_begins() -> Result<()> {
+        with_home(async |stack| {
+            let load = traffic(stack)?;
+            fs::write(stack.dir().join("block-v1"), "")?;
+            let job = start(stack, &line("--build a"))?;
+            deployed(stack, "v2=a v1=a").await?;
+            kill_process(Pid::from_child(&job), Signal::INT)?;
+            ends(job, 1, "it was interrupted; build a on v2 serves").await?;
+            let mut killed = start(stack, &line("--build a"))?;
+            deployed(stack, "interrupted v1=a").await?;
+            stack.controller.restart()?;
+            stack.controller.healthy().await?;
+            run(
+                stack,
+                &line("--build a --force --timeout 5s"),
+                3,
+                "v1 is being deployed to",
+            )
+            .await?;
+            let rerun = start(stack, &line("--build a"))?;
+            killed.kill()?;
+            killed.wait()?;
+            deployed(stack, "stopped v1=a").await?;
+            let next = start(stack, &line("--build b"))?;
+            fs::remove_file(stack.dir().join("block-v1"))?;
+            ends(rerun, 0, "stable on v1").await?;
+            ends(next, 0, "stable on v1").await?;
+            deployed(stack, "v2=b v1=b").await?;
             load.stop().await?.check()
         })
         .await

@@ -142,33 +142,6 @@ async fn old_backup_and_wrong_directory_move_nobody() -> Result<()> {
 }
 
 #[tokio::test]
-async fn disconnected_envoy_is_named_and_waited_for() -> Result<()> {
-    quick("home: v1")
-        .run(async |stack| {
-            let mut other = stack.another_envoy("edge-9", &[]).await?;
-            prints(stack, &["envoys"], "edge-9").await?;
-            other.kill()?;
-            let _load = traffic(stack)?;
-            run(stack, "release shop --build 1 --wait", 0, "is promoted").await?;
-            run(
-                stack,
-                "release shop --idle --build 1 --timeout 1s",
-                3,
-                "waiting for them until",
-            )
-            .await?;
-            run(
-                stack,
-                "release shop --idle --build 1 --force",
-                0,
-                "if they still run: edge-9",
-            )
-            .await
-        })
-        .await
-}
-
-#[tokio::test]
 async fn envoy_alone_falls_back_to_the_promoted_build() -> Result<()> {
     quick("home: v1")
         .run(async |stack| {
@@ -285,6 +258,33 @@ mod long {
                 })
                 .await?;
                 load.stop().await?.check()
+            })
+            .await
+    }
+
+    #[tokio::test]
+    async fn disconnected_envoy_is_named_and_waited_for() -> Result<()> {
+        quick("home: v1")
+            .run(async |stack| {
+                let mut other = stack.another_envoy("edge-9", &[]).await?;
+                prints(stack, &["envoys"], "edge-9").await?;
+                other.kill()?;
+                let _load = traffic(stack)?;
+                run(stack, "release shop --build 1 --wait", 0, "is promoted").await?;
+                run(
+                    stack,
+                    "release shop --idle --build 1 --timeout 1s",
+                    3,
+                    "waiting for them until",
+                )
+                .await?;
+                run(
+                    stack,
+                    "release shop --idle --build 1 --force",
+                    0,
+                    "if they still run: edge-9",
+                )
+                .await
             })
             .await
     }

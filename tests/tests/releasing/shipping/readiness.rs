@@ -64,50 +64,6 @@ async fn users_wait_for_a_slow_boot_of_either_slot() -> Result<()> {
 }
 
 #[tokio::test]
-async fn slot_that_is_never_ready_gets_no_users() -> Result<()> {
-    with_home(async |stack| {
-        let load = traffic(stack)?;
-        let job = |options| {
-            line(&format!(
-                "{options} --ready http://shop.test/up --ready-timeout 5s"
-            ))
-        };
-        stack.v2.set_forbidden(Some("/up"));
-        run(
-            stack,
-            &job("--build a"),
-            1,
-            "with a 2xx within 5s (last status: 403); v1 serves all users",
-        )
-        .await?;
-        stack.v2.set_forbidden(None);
-        // Each upstream answers with the name of its slot, so only v2 runs a build of that name.
-        run(
-            stack,
-            &job("--build other --verify-build"),
-            1,
-            "v2 did not answer the `--ready` URL with a 2xx and the build's ID",
-        )
-        .await?;
-        let counts = stack.v2.counts();
-        ensure!(
-            counts.hosts.contains_key("shop.test") && !counts.paths.contains_key("/shop/a"),
-            "{counts:?}"
-        );
-        run(
-            stack,
-            &job("--build v2 --verify-build"),
-            1,
-            "`$OMBRE_SLOT`?); build v2 on v2 serves all users",
-        )
-        .await?;
-        deployed(stack, "v2=a v2=other v2=v2 v1=v2").await?;
-        load.stop().await?.check()
-    })
-    .await
-}
-
-#[tokio::test]
 async fn every_host_of_a_slot_must_have_the_build() -> Result<()> {
     let mut hosts = Vec::new();
     for build in ["v2", "v2", "old"] {
@@ -143,46 +99,6 @@ async fn every_host_of_a_slot_must_have_the_build() -> Result<()> {
         ends(booting, 0, "use an ID of at least 6 characters").await?;
         ensure!(!missed.counts().paths.contains_key("/shop/a"));
         load.stop().await?.check()
-    })
-    .await
-}
-
-#[tokio::test]
-async fn probes_suit_an_application_that_checks_its_host_and_scheme() -> Result<()> {
-    with_home(async |stack| {
-        let error_mails = Arc::new(AtomicU32::new(0));
-        let mails = Arc::clone(&error_mails);
-        let application = async move |headers: HeaderMap| {
-            let has = |name, value: &str| headers.get(name).is_some_and(|it| it == value);
-            if !has("host", "shop.test") {
-                mails.fetch_add(1, Ordering::Relaxed);
-                return StatusCode::BAD_REQUEST;
-            }
-            match has("x-forwarded-proto", "https") {
-                true => StatusCode::OK,
-                false => StatusCode::MOVED_PERMANENTLY,
-            }
-        };
-        replace(&stack.v2, Router::new().fallback(application)).await?;
-        // The failing test ends each job that has found its slot ready.
-        let job = |options| line(&format!("--build a --smoke false{options}"));
-        let plain = job(" --ready http://shop.test/up?key=s3cret --ready-timeout 5s");
-        let redirected = start(stack, &plain)?;
-        prints(stack, &["audit"], "probed v2 at http://shop.test/up (").await?;
-        let last_known = stack.controller.local_socket().with_file_name("last-known");
-        while prints(stack, &["status", "shop"], "")
-            .await?
-            .contains("awaiting")
-        {
-            ensure!(!String::from_utf8_lossy(&fs::read(&last_known)?).contains("s3cret"));
-            tokio::time::sleep(BOOT / 10).await;
-        }
-        ends(redirected, 1, "with a 2xx within 5s (last status: 301)").await?;
-        for options in [" --ready https://shop.test/up", ""] {
-            run(stack, &job(options), 1, "testing build a on v2 failed").await?;
-        }
-        ensure!(error_mails.load(Ordering::Relaxed) == 1, "{error_mails:?}");
-        Ok(())
     })
     .await
 }
@@ -242,5 +158,89 @@ mod long {
             .await?;
         }
         Ok(())
+    }
+
+    #[tokio::test]
+    async fn slot_that_is_never_ready_gets_no_users() -> Result<()> {
+        with_home(async |stack| {
+            let load = traffic(stack)?;
+            let job = |options| {
+                line(&format!(
+                    "{options} --ready http://shop.test/up --ready-timeout 5s"
+                ))
+            };
+            stack.v2.set_forbidden(Some("/up"));
+            run(
+                stack,
+                &job("--build a"),
+                1,
+                "with a 2xx within 5s (last status: 403); v1 serves all users",
+            )
+            .await?;
+            stack.v2.set_forbidden(None);
+            // Each upstream answers with the name of its slot, so only v2 runs a build of that name.
+            run(
+                stack,
+                &job("--build other --verify-build"),
+                1,
+                "v2 did not answer the `--ready` URL with a 2xx and the build's ID",
+            )
+            .await?;
+            let counts = stack.v2.counts();
+            ensure!(
+                counts.hosts.contains_key("shop.test") && !counts.paths.contains_key("/shop/a"),
+                "{counts:?}"
+            );
+            run(
+                stack,
+                &job("--build v2 --verify-build"),
+                1,
+                "`$OMBRE_SLOT`?); build v2 on v2 serves all users",
+            )
+            .await?;
+            deployed(stack, "v2=a v2=other v2=v2 v1=v2").await?;
+            load.stop().await?.check()
+        })
+        .await
+    }
+
+    #[tokio::test]
+    async fn probes_suit_an_application_that_checks_its_host_and_scheme() -> Result<()> {
+        with_home(async |stack| {
+            let error_mails = Arc::new(AtomicU32::new(0));
+            let mails = Arc::clone(&error_mails);
+            let application = async move |headers: HeaderMap| {
+                let has = |name, value: &str| headers.get(name).is_some_and(|it| it == value);
+                if !has("host", "shop.test") {
+                    mails.fetch_add(1, Ordering::Relaxed);
+                    return StatusCode::BAD_REQUEST;
+                }
+                match has("x-forwarded-proto", "https") {
+                    true => StatusCode::OK,
+                    false => StatusCode::MOVED_PERMANENTLY,
+                }
+            };
+            replace(&stack.v2, Router::new().fallback(application)).await?;
+            // The failing test ends each job that has found its slot ready.
+            let job = |options| line(&format!("--build a --smoke false{options}"));
+            let plain = job(" --ready http://shop.test/up?key=s3cret --ready-timeout 5s");
+            let redirected = start(stack, &plain)?;
+            prints(stack, &["audit"], "probed v2 at http://shop.test/up (").await?;
+            let last_known = stack.controller.local_socket().with_file_name("last-known");
+            while prints(stack, &["status", "shop"], "")
+                .await?
+                .contains("awaiting")
+            {
+                ensure!(!String::from_utf8_lossy(&fs::read(&last_known)?).contains("s3cret"));
+                tokio::time::sleep(BOOT / 10).await;
+            }
+            ends(redirected, 1, "with a 2xx within 5s (last status: 301)").await?;
+            for options in [" --ready https://shop.test/up", ""] {
+                run(stack, &job(options), 1, "testing build a on v2 failed").await?;
+            }
+            ensure!(error_mails.load(Ordering::Relaxed) == 1, "{error_mails:?}");
+            Ok(())
+        })
+        .await
     }
 }

@@ -69,59 +69,6 @@ fn commit(stack: &Stack, message: &str, parents: &[&str]) -> Result<String> {
 }
 
 #[tokio::test]
-async fn hotfix_passes_a_pending_commit_that_would_overwrite_it() -> Result<()> {
-    with_home(async |stack| {
-        make_deploy_executable(stack)?;
-        let load = traffic(stack)?;
-        let policy = quick_policy("home: v1, watch: 1s");
-        stack
-            .change_policy(&policy.replace("hold: 500ms", "hold: 5m"))
-            .await?;
-        let script = scripts("Releasing commits in order")?.concat();
-        fs::write(stack.dir().join("release"), script)?;
-        let push = |stack: &Stack, commit: &str, branch: &str| {
-            shell(stack, &format!("exec sh release {commit} {branch}"), &[])
-        };
-        let base = commit(stack, "base", &[])?;
-        let first = commit(stack, "first", &[&base])?;
-        let second = commit(
-            stack,
-            "second\n\nOmbre-Expect: GET /shop/old/** 404",
-            &[&first],
-        )?;
-        let fix = commit(stack, "fix", &[&base])?;
-
-        let running = push(stack, &first, "main")?;
-        prints(stack, &["status", "shop"], "ramping on v2").await?;
-        fs::write(stack.dir().join("block-v1"), "")?;
-        let hotfix = push(stack, &fix, "hotfix/login")?;
-        ends(running, 2, "takes over").await?;
-        // The CI starts the pending commit once the running one has left its branch's group.
-        let lacks_fix = format!("{second} lacks {fix}");
-        ends(push(stack, &second, "main")?, 2, &lacks_fix).await?;
-        fs::remove_file(stack.dir().join("block-v1"))?;
-        ends(hotfix, 0, "stable on v1").await?;
-        ends(push(stack, &second, "main")?, 2, &lacks_fix).await?;
-
-        stack.change_policy(&policy).await?;
-        let merged = commit(stack, "merge", &[&second, &fix])?;
-        let declared = "OMBRE_EXPECT declares `GET /shop/old/** 404`";
-        ends(push(stack, &merged, "main")?, 0, declared).await?;
-        prints(stack, &["audit"], "expects `GET /shop/old/** 404`").await?;
-        let too_wide = shell(
-            stack,
-            "ombre release shop --build x -- ./deploy",
-            &[("OMBRE_EXPECT", "/a\n/**")],
-        )?;
-        ends(too_wide, 1, "OMBRE_EXPECT: line 2 matches every path").await?;
-        let expected = format!("v2={first} v2={fix} v1={fix} v2={merged} v1={merged}");
-        deployed(stack, &expected).await?;
-        load.stop().await?.check()
-    })
-    .await
-}
-
-#[tokio::test]
 async fn long_release_outlives_its_job() -> Result<()> {
     with_deploy(quick("home: v1, watch: 1s, within: 24h"), async |stack| {
         make_deploy_executable(stack)?;
@@ -165,4 +112,61 @@ async fn separate_smoke_test_checks_who_answered() -> Result<()> {
         ends(shell(stack, &test, &variables)?, 22, "").await
     })
     .await
+}
+
+mod long {
+    use super::*;
+
+    #[tokio::test]
+    async fn hotfix_passes_a_pending_commit_that_would_overwrite_it() -> Result<()> {
+        with_home(async |stack| {
+            make_deploy_executable(stack)?;
+            let load = traffic(stack)?;
+            let policy = quick_policy("home: v1, watch: 1s");
+            stack
+                .change_policy(&policy.replace("hold: 500ms", "hold: 5m"))
+                .await?;
+            let script = scripts("Releasing commits in order")?.concat();
+            fs::write(stack.dir().join("release"), script)?;
+            let push = |stack: &Stack, commit: &str, branch: &str| {
+                shell(stack, &format!("exec sh release {commit} {branch}"), &[])
+            };
+            let base = commit(stack, "base", &[])?;
+            let first = commit(stack, "first", &[&base])?;
+            let second = commit(
+                stack,
+                "second\n\nOmbre-Expect: GET /shop/old/** 404",
+                &[&first],
+            )?;
+            let fix = commit(stack, "fix", &[&base])?;
+
+            let running = push(stack, &first, "main")?;
+            prints(stack, &["status", "shop"], "ramping on v2").await?;
+            fs::write(stack.dir().join("block-v1"), "")?;
+            let hotfix = push(stack, &fix, "hotfix/login")?;
+            ends(running, 2, "takes over").await?;
+            // The CI starts the pending commit once the running one has left its branch's group.
+            let lacks_fix = format!("{second} lacks {fix}");
+            ends(push(stack, &second, "main")?, 2, &lacks_fix).await?;
+            fs::remove_file(stack.dir().join("block-v1"))?;
+            ends(hotfix, 0, "stable on v1").await?;
+            ends(push(stack, &second, "main")?, 2, &lacks_fix).await?;
+
+            stack.change_policy(&policy).await?;
+            let merged = commit(stack, "merge", &[&second, &fix])?;
+            let declared = "OMBRE_EXPECT declares `GET /shop/old/** 404`";
+            ends(push(stack, &merged, "main")?, 0, declared).await?;
+            prints(stack, &["audit"], "expects `GET /shop/old/** 404`").await?;
+            let too_wide = shell(
+                stack,
+                "ombre release shop --build x -- ./deploy",
+                &[("OMBRE_EXPECT", "/a\n/**")],
+            )?;
+            ends(too_wide, 1, "OMBRE_EXPECT: line 2 matches every path").await?;
+            let expected = format!("v2={first} v2={fix} v1={fix} v2={merged} v1={merged}");
+            deployed(stack, &expected).await?;
+            load.stop().await?.check()
+        })
+        .await
+    }
 }

@@ -116,33 +116,6 @@ async fn token_leads_only_to_its_canary_and_expires_without_the_controller() -> 
     .await
 }
 
-#[tokio::test]
-async fn test_stands_in_for_traffic_unless_it_is_a_health_check() -> Result<()> {
-    let rollout = "within: 4s, on_no_traffic: withdraw";
-    with_deploy(quick(rollout), async |stack| {
-        for (build, path, code, verdict) in [
-            (
-                "a",
-                "/shop/healthz",
-                2,
-                "inconclusive after 4s: it needs traffic",
-            ),
-            (
-                "b",
-                "/shop/cart",
-                0,
-                "so its smoke test counts as its traffic",
-            ),
-        ] {
-            write_test(stack, &curl(path))?;
-            let job = line(&format!("--build {build} --smoke ./smoke --force"));
-            run(stack, &job, code, verdict).await?;
-        }
-        Ok(())
-    })
-    .await
-}
-
 mod long {
     use ombre_plan::filter_kind::FilterKind;
     use ombre_tests::binaries;
@@ -200,6 +173,33 @@ mod long {
                 load.stop().await?.check()
             },
         )
+        .await
+    }
+
+    #[tokio::test]
+    async fn test_stands_in_for_traffic_unless_it_is_a_health_check() -> Result<()> {
+        let rollout = "within: 4s, on_no_traffic: withdraw";
+        with_deploy(quick(rollout), async |stack| {
+            for (build, path, code, verdict) in [
+                (
+                    "a",
+                    "/shop/healthz",
+                    2,
+                    "inconclusive after 4s: it needs traffic",
+                ),
+                (
+                    "b",
+                    "/shop/cart",
+                    0,
+                    "so its smoke test counts as its traffic",
+                ),
+            ] {
+                write_test(stack, &curl(path))?;
+                let job = line(&format!("--build {build} --smoke ./smoke --force"));
+                run(stack, &job, code, verdict).await?;
+            }
+            Ok(())
+        })
         .await
     }
 }

@@ -130,11 +130,15 @@ async fn changes_are_logged(stack: &Stack) -> Result<()> {
 }
 
 #[tokio::test]
-async fn alternating_stores_keep_every_acknowledged_write() -> Result<()> {
-    three_releases("watch: 1s", ["v2", "v1"]).await
-}
-
-#[tokio::test]
 async fn home_store_keeps_every_acknowledged_write() -> Result<()> {
     three_releases("home: v1, watch: 1s", ["v1", "v1"]).await
+}
+
+mod long {
+    use super::*;
+
+    #[tokio::test]
+    async fn alternating_stores_keep_every_acknowledged_write() -> Result<()> {
+        three_releases("watch: 1s", ["v2", "v1"]).await
+    }
 }

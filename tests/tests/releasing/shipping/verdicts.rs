@@ -129,20 +129,6 @@ async fn build_without_traffic_is_inconclusive_and_frees_the_slot() -> Result<()
     setup("3s").run(test).await
 }
 
-#[tokio::test]
-async fn build_that_starts_late_is_promoted() -> Result<()> {
-    let test = async |stack: &mut Stack| {
-        let _v1 = Misbehaving::in_place_of(&stack.v1, |_, _| Conduct::Status(200)).await?;
-        stack.v2.close();
-        let _customers = customers(stack, "GET")?;
-        let job = start(stack, "release shop --build 1 --wait")?;
-        prints(stack, &["why", "shop"], "its cluster has no healthy host").await?;
-        let _v2 = Misbehaving::in_place_of(&stack.v2, |_, _| Conduct::Status(200)).await?;
-        ends(job, 0, "It failed 0 of").await
-    };
-    setup("6s").run(test).await
-}
-
 mod long {
     use super::*;
 
@@ -213,5 +199,19 @@ mod long {
             ends(retry.stdout(Stdio::piped()).spawn()?, 0, "is promoted").await
         };
         setup("12s").run(test).await
+    }
+
+    #[tokio::test]
+    async fn build_that_starts_late_is_promoted() -> Result<()> {
+        let test = async |stack: &mut Stack| {
+            let _v1 = Misbehaving::in_place_of(&stack.v1, |_, _| Conduct::Status(200)).await?;
+            stack.v2.close();
+            let _customers = customers(stack, "GET")?;
+            let job = start(stack, "release shop --build 1 --wait")?;
+            prints(stack, &["why", "shop"], "its cluster has no healthy host").await?;
+            let _v2 = Misbehaving::in_place_of(&stack.v2, |_, _| Conduct::Status(200)).await?;
+            ends(job, 0, "It failed 0 of").await
+        };
+        setup("6s").run(test).await
     }
 }

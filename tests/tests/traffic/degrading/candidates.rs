@@ -12,31 +12,6 @@ fn candidate(name: &str) -> ServiceSettings {
     service.with("rollout: { candidate: v2, weight: 0 }")
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn candidate_without_a_share_needs_degrade_to() -> Result<()> {
-    let store = Upstream::start("store", ([127, 0, 0, 1], 0).into()).await?;
-    let sync_log = format!(
-        "degrade: {{ sync_log: {{ apply_url: 'http://{}/apply' }}, drain: {{ settle: 500ms }} }}",
-        store.address()
-    );
-    let services = [
-        candidate("alerting"),
-        candidate("degrading").with_degrade_to(),
-        candidate("synced").with_degrade_to().with(&sync_log),
-    ];
-    GatewaySettings::new(services)
-        .run(async |gateway| {
-            validate_says_which_only_alerts(gateway)?;
-            tokio::try_join!(
-                only_alerts(Story::of(gateway, "alerting")?),
-                is_rolled_back(Story::of(gateway, "degrading")?),
-                is_rolled_back_through_the_log(Story::of(gateway, "synced")?, &store),
-            )?;
-            Ok(())
-        })
-        .await
-}
-
 fn validate_says_which_only_alerts(gateway: &Gateway) -> Result<()> {
     let mut validate = std::process::Command::new(ombre_tests::binaries::ombre()?);
     let output = validate
@@ -87,4 +62,33 @@ async fn is_rolled_back_through_the_log(story: Story<'_>, store: &Upstream) -> R
     let applied = store.counts();
     ensure!(applied.paths.get("/apply") == Some(&1), "{applied:?}");
     Ok(())
+}
+
+mod long {
+    use super::*;
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn candidate_without_a_share_needs_degrade_to() -> Result<()> {
+        let store = Upstream::start("store", ([127, 0, 0, 1], 0).into()).await?;
+        let sync_log = format!(
+            "degrade: {{ sync_log: {{ apply_url: 'http://{}/apply' }}, drain: {{ settle: 500ms }} }}",
+            store.address()
+        );
+        let services = [
+            candidate("alerting"),
+            candidate("degrading").with_degrade_to(),
+            candidate("synced").with_degrade_to().with(&sync_log),
+        ];
+        GatewaySettings::new(services)
+            .run(async |gateway| {
+                validate_says_which_only_alerts(gateway)?;
+                tokio::try_join!(
+                    only_alerts(Story::of(gateway, "alerting")?),
+                    is_rolled_back(Story::of(gateway, "degrading")?),
+                    is_rolled_back_through_the_log(Story::of(gateway, "synced")?, &store),
+                )?;
+                Ok(())
+            })
+            .await
+    }
 }

@@ -19,26 +19,6 @@ fn call() -> Ask {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn build_that_leaves_cors_to_envoy_has_a_rerun() -> Result<()> {
-    let cors = filter("cors", "Cors", json!({}));
-    let name = cors["name"].as_str().context("no name")?;
-    let origins = json!({ "allow_origin_string_match": [{ "exact": APP }] });
-    let mut all = route("/", "shop");
-    all["typed_per_filter_config"][name] =
-        filter("cors", "CorsPolicy", origins)["typed_config"].take();
-    let manager = json!({ "http_filters": [cors], "route_config": table(&json!([all])) });
-    let shop = Shop::behind(manager, allowing(&[APP]), allowing(&[])).await?;
-    let _load = shop.users(&call())?;
-    shop.rolls_back("--retry --expect 'GET /cart 200'").await?;
-    shop.edit_policy("within: 2m", "within: 8s").await?;
-    shop.site.prints(
-        "release shop --build r2 --wait --retry --expect /cart",
-        0,
-        "It failed 0 of",
-    )
-}
-
-#[tokio::test(flavor = "multi_thread")]
 async fn build_that_allows_another_origin_is_rolled_back() -> Result<()> {
     let shop = Shop::start(allowing(&[APP]), allowing(&["http://localhost:3000"])).await?;
     let _load = shop.users(&call())?;
@@ -106,5 +86,25 @@ mod long {
             release([status; 2].map(options), 0, "is promoted").await?;
         }
         Ok(())
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn build_that_leaves_cors_to_envoy_has_a_rerun() -> Result<()> {
+        let cors = filter("cors", "Cors", json!({}));
+        let name = cors["name"].as_str().context("no name")?;
+        let origins = json!({ "allow_origin_string_match": [{ "exact": APP }] });
+        let mut all = route("/", "shop");
+        all["typed_per_filter_config"][name] =
+            filter("cors", "CorsPolicy", origins)["typed_config"].take();
+        let manager = json!({ "http_filters": [cors], "route_config": table(&json!([all])) });
+        let shop = Shop::behind(manager, allowing(&[APP]), allowing(&[])).await?;
+        let _load = shop.users(&call())?;
+        shop.rolls_back("--retry --expect 'GET /cart 200'").await?;
+        shop.edit_policy("within: 2m", "within: 8s").await?;
+        shop.site.prints(
+            "release shop --build r2 --wait --retry --expect /cart",
+            0,
+            "It failed 0 of",
+        )
     }
 }

@@ -9,19 +9,6 @@ fn answering(kind: &'static str, body: String) -> Router {
     Router::new().fallback(([("content-type", kind)], body))
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn errors_at_the_end_of_a_large_batch_roll_back() -> Result<()> {
-    let data = json!({ "text": "a".repeat(100_000) });
-    let build = |errors| {
-        let batch = format!(r#"[{{"data":{{}}}},{{"data":{data},"errors":{errors}}}]"#);
-        answering(JSON, batch)
-    };
-    let shop = Shop::start(build("null"), build(ERRORS)).await?;
-    let accept = "application/json, application/graphql-response+json";
-    let _load = shop.users(&Ask::new("POST", "/").header("accept", accept))?;
-    shop.rolls_back("POST / -> 200 with GraphQL errors").await
-}
-
 mod long {
     use axum::http::StatusCode;
     use axum::routing::get;
@@ -65,5 +52,18 @@ mod long {
         let shop = Shop::start(stable, candidate).await?;
         let _load = shop.users(&Ask::new("POST", "/graphql"))?;
         shop.rolls_back("200 with GraphQL errors").await
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn errors_at_the_end_of_a_large_batch_roll_back() -> Result<()> {
+        let data = json!({ "text": "a".repeat(100_000) });
+        let build = |errors| {
+            let batch = format!(r#"[{{"data":{{}}}},{{"data":{data},"errors":{errors}}}]"#);
+            answering(JSON, batch)
+        };
+        let shop = Shop::start(build("null"), build(ERRORS)).await?;
+        let accept = "application/json, application/graphql-response+json";
+        let _load = shop.users(&Ask::new("POST", "/").header("accept", accept))?;
+        shop.rolls_back("POST / -> 200 with GraphQL errors").await
     }
 }
