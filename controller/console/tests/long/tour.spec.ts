@@ -173,7 +173,7 @@ test("a ramp, a fault, the rollback, the recovery, and every screen", async ({ d
     await stale;
     await expect(status(page, "Connection")).toHaveText("live");
     await button(page, "7 days").click();
-    await expect(page.getByRole("img", { name: "Errors" })).toHaveAccessibleName(/v2: [\d.]+% to [1-9]/);
+    await expect(region(page, "Errors").getByRole("img")).toHaveAccessibleName(/v2: [\d.]+% to [1-9]/);
     await act(page, "Follow policy", "v2 at 40%");
     await expect(region(page, "Now")).toContainText("40% on v2");
   });
