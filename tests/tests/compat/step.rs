@@ -104,7 +104,7 @@ impl Installation {
                     .map(|from| self.users(path, from..from + 50));
                 facts.extend(try_join_all(parts).await?.into_iter().flatten());
             }
-            ("PAGES", path) => *text = self.open_pages(path).await?,
+            ("PAGES", path) => *text = self.open_pages_at_one_share(path).await?,
             ("ASK", request) => *text = self.ask(request).await?.to_string(),
             ("OUTAGE", service) => self.outage(service).await?,
             ("PROMOTE", service) => self.promote(service).await?,
@@ -167,6 +167,17 @@ impl Installation {
             }
         }
         Ok(facts)
+    }
+
+    /// `ombre release` returns before Envoy has the release. If that arrives during a pass, the first users are pinned to
+    /// the stable version, so two passes must agree.
+    async fn open_pages_at_one_share(&self, path: &str) -> Result<String> {
+        eventually(SOON, "the share is steady", async || {
+            let versions = self.open_pages(path).await?;
+            ensure!(versions == self.open_pages(path).await?, "users have moved");
+            Ok(versions)
+        })
+        .await
     }
 
     /// Lets the first 200 users load a page, and keeps their pins. Returns the versions that served them.
