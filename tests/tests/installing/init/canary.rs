@@ -40,31 +40,6 @@ pub(super) async fn start(site: &mut Site, manager: Value, note: &str) -> Result
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn authorization_at_home_outlives_a_broken_canary() -> Result<()> {
-    let mut site = Site::new(&["shop"]).await?;
-    let server = json!({ "uri": "http://shop", "cluster": "shop", "timeout": "10s" });
-    let check = filter(
-        "ext_authz",
-        "ExtAuthz",
-        json!({ "http_service": { "server_uri": server } }),
-    );
-    let manager =
-        json!({ "http_filters": [check], "route_config": table(&json!([route("/", "shop")])) });
-    let note = "`ext_authz` uses `shop`, a slot of shop, and sees it restart";
-    let canary = start(&mut site, manager, note).await?;
-    site.doctor(0, note).await?;
-    let load = Load::start(site.traffic, 2, PACE, users())?;
-    site.prints("release shop --build good -- true", 0, "stable on home")?;
-    canary.set_faults(failing());
-    site.prints("release shop --build bad -- true", 2, "rolled back")?;
-    load.stop().await?;
-    site.is_served_by(&Ask::get("/"), &["shop"]).await?;
-    site.init("envoy.yaml", &["--remove"])?;
-    ensure!(site.read("plain-envoy.yaml")? == site.read("envoy.yaml")?);
-    Ok(())
-}
-
-#[tokio::test(flavor = "multi_thread")]
 async fn retries_and_removal_stay_with_a_build_away_from_home() -> Result<()> {
     let mut site = Site::new(&["shop"]).await?;
     let mut retrying = route("/", "shop");
@@ -190,4 +165,33 @@ async fn probe_reaches_a_slot_over_tls() -> Result<()> {
         3,
         "is the candidate on canary",
     )
+}
+
+mod long {
+    use super::*;
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn authorization_at_home_outlives_a_broken_canary() -> Result<()> {
+        let mut site = Site::new(&["shop"]).await?;
+        let server = json!({ "uri": "http://shop", "cluster": "shop", "timeout": "10s" });
+        let check = filter(
+            "ext_authz",
+            "ExtAuthz",
+            json!({ "http_service": { "server_uri": server } }),
+        );
+        let manager =
+            json!({ "http_filters": [check], "route_config": table(&json!([route("/", "shop")])) });
+        let note = "`ext_authz` uses `shop`, a slot of shop, and sees it restart";
+        let canary = start(&mut site, manager, note).await?;
+        site.doctor(0, note).await?;
+        let load = Load::start(site.traffic, 2, PACE, users())?;
+        site.prints("release shop --build good -- true", 0, "stable on home")?;
+        canary.set_faults(failing());
+        site.prints("release shop --build bad -- true", 2, "rolled back")?;
+        load.stop().await?;
+        site.is_served_by(&Ask::get("/"), &["shop"]).await?;
+        site.init("envoy.yaml", &["--remove"])?;
+        ensure!(site.read("plain-envoy.yaml")? == site.read("envoy.yaml")?);
+        Ok(())
+    }
 }

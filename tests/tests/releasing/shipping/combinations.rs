@@ -95,48 +95,6 @@ async fn experiment_ends_with_its_build() -> Result<()> {
 }
 
 #[tokio::test]
-async fn raising_a_group_needs_the_role_for_each_member() -> Result<()> {
-    let dir = tempfile::tempdir()?;
-    let file = dir.path().join("access.yaml");
-    let principal =
-        format!("name: ui, role: operator, services: [ui], tokens: ['{UI_TOKEN_HASH}']");
-    std::fs::write(&file, access::file(&[&principal]))?;
-    let api = manual_policy(50).replace("hold:", "group: store, hold:");
-    let (_, ui) = api.split_once("services:\n").context("no service")?;
-    let policy = format!("{api}{}", ui.replace("shop", "ui").replace("pages", "ui"));
-    Setup::new(&policy)
-        .arguments(&["--access", &file.to_string_lossy()])
-        .run(async |stack| {
-            let as_ui = async |line: &str, code, expected| {
-                let mut command = stack.controller.cli(&Vec::from_iter(line.split(' ')))?;
-                command
-                    .env("OMBRE_TOKEN", UI_TOKEN)
-                    .stdout(Stdio::piped())
-                    .stderr(Stdio::piped());
-                ends(command.spawn()?, code, expected)
-                    .await
-                    .context(line.to_owned())
-            };
-            let refused = "needs the operator role for `shop`";
-            for build in ["a", "b"] {
-                begin(stack, "shop", build).await?;
-                begin(stack, "ui", build).await?;
-                as_ui("pause ui --reason test", 0, "also applied to shop").await?;
-                for command in ["promote ui", "set-weight ui 100", "resume ui"] {
-                    as_ui(&format!("{command} --reason test"), 1, refused).await?;
-                }
-                run(stack, "resume ui --reason test", 0, "also applied to shop").await?;
-                as_ui("rollback ui --reason test", 0, "also applied to shop").await?;
-                as_ui("promote ui --reason test", 1, refused).await?;
-                promote(stack, build).await?;
-                as_ui("release ui --undo", 1, refused).await?;
-            }
-            run(stack, "release ui --undo", 0, "shop: went back too").await
-        })
-        .await
-}
-
-#[tokio::test]
 async fn freeze_and_smoke_test_follow_each_build() -> Result<()> {
     setup(&(manual_policy(0) + "    verification: open\n")).environment("ROUTE_VERSION", "v1").run(async |stack| {
         let _load = traffic(stack)?;
@@ -281,6 +239,48 @@ mod long {
                     repair(stack, slot).await?;
                 }
                 Ok(())
+            })
+            .await
+    }
+
+    #[tokio::test]
+    async fn raising_a_group_needs_the_role_for_each_member() -> Result<()> {
+        let dir = tempfile::tempdir()?;
+        let file = dir.path().join("access.yaml");
+        let principal =
+            format!("name: ui, role: operator, services: [ui], tokens: ['{UI_TOKEN_HASH}']");
+        std::fs::write(&file, access::file(&[&principal]))?;
+        let api = manual_policy(50).replace("hold:", "group: store, hold:");
+        let (_, ui) = api.split_once("services:\n").context("no service")?;
+        let policy = format!("{api}{}", ui.replace("shop", "ui").replace("pages", "ui"));
+        Setup::new(&policy)
+            .arguments(&["--access", &file.to_string_lossy()])
+            .run(async |stack| {
+                let as_ui = async |line: &str, code, expected| {
+                    let mut command = stack.controller.cli(&Vec::from_iter(line.split(' ')))?;
+                    command
+                        .env("OMBRE_TOKEN", UI_TOKEN)
+                        .stdout(Stdio::piped())
+                        .stderr(Stdio::piped());
+                    ends(command.spawn()?, code, expected)
+                        .await
+                        .context(line.to_owned())
+                };
+                let refused = "needs the operator role for `shop`";
+                for build in ["a", "b"] {
+                    begin(stack, "shop", build).await?;
+                    begin(stack, "ui", build).await?;
+                    as_ui("pause ui --reason test", 0, "also applied to shop").await?;
+                    for command in ["promote ui", "set-weight ui 100", "resume ui"] {
+                        as_ui(&format!("{command} --reason test"), 1, refused).await?;
+                    }
+                    run(stack, "resume ui --reason test", 0, "also applied to shop").await?;
+                    as_ui("rollback ui --reason test", 0, "also applied to shop").await?;
+                    as_ui("promote ui --reason test", 1, refused).await?;
+                    promote(stack, build).await?;
+                    as_ui("release ui --undo", 1, refused).await?;
+                }
+                run(stack, "release ui --undo", 0, "shop: went back too").await
             })
             .await
     }

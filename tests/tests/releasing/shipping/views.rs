@@ -173,71 +173,75 @@ async fn token_in_a_path_is_masked_and_its_section_is_not() -> Result<()> {
     setup("2m").run(test).await
 }
 
-#[tokio::test]
-async fn good_release_is_short_in_a_log_and_one_view_in_a_terminal() -> Result<()> {
-    with_home(async |stack| {
-        stack
-            .change_policy(
-                &quick_policy("home: v1, within: 6s, watch: 2s")
-                    // The log has the newest move at each poll, so a step has to outlast a slow poll.
-                    .replace("hold: 500ms", "hold: 2s")
-                    .replace("degrade: {", "degrade: { disable: [latency, tail, volume],"),
-            )
-            .await?;
-        let _load = traffic(stack)?;
-        let log = output(ombre(stack, &line("--build a"))?, stack).await?;
-        ensure!(
-            log.contains("weight 50% -> 100%")
-                && log.contains("USERS a / v1")
-                && !log.contains("waiting at"),
-            "{log}"
-        );
-        for (build, no_color) in [("b", None), ("c", Some(("NO_COLOR", "1")))] {
-            let job = ombre(stack, &line(&format!("--build {build}")))?;
-            let words = Vec::from_iter(
-                [job.get_program()]
-                    .into_iter()
-                    .chain(job.get_args())
-                    .map(|it| it.to_string_lossy()),
+mod long {
+    use super::*;
+
+    #[tokio::test]
+    async fn good_release_is_short_in_a_log_and_one_view_in_a_terminal() -> Result<()> {
+        with_home(async |stack| {
+            stack
+                .change_policy(
+                    &quick_policy("home: v1, within: 6s, watch: 2s")
+                        // The log has the newest move at each poll, so a step has to outlast a slow poll.
+                        .replace("hold: 500ms", "hold: 2s")
+                        .replace("degrade: {", "degrade: { disable: [latency, tail, volume],"),
+                )
+                .await?;
+            let _load = traffic(stack)?;
+            let log = output(ombre(stack, &line("--build a"))?, stack).await?;
+            ensure!(
+                log.contains("weight 50% -> 100%")
+                    && log.contains("USERS a / v1")
+                    && !log.contains("waiting at"),
+                "{log}"
             );
-            let mut terminal = Command::new("script");
-            terminal.args([
-                "-qec",
-                &format!("stty cols 60 rows 24; {}", words.join(" ")),
-                "/dev/null",
-            ]);
-            terminal.envs(
-                job.get_envs()
-                    .filter_map(|(name, value)| Some((name, value?))),
-            );
-            terminal
-                .env("TERM", "xterm")
-                .env_remove("CI")
-                .env_remove("NO_COLOR")
-                .envs(no_color);
-            let shown = output(terminal, stack).await?;
-            for expected in [
-                "● 50%",
-                "● watch",
-                "● home",
-                "\x1b[2K",
-                &format!("v1={build}"),
-            ] {
-                ensure!(shown.contains(expected), "no {expected:?} in {shown:?}");
+            for (build, no_color) in [("b", None), ("c", Some(("NO_COLOR", "1")))] {
+                let job = ombre(stack, &line(&format!("--build {build}")))?;
+                let words = Vec::from_iter(
+                    [job.get_program()]
+                        .into_iter()
+                        .chain(job.get_args())
+                        .map(|it| it.to_string_lossy()),
+                );
+                let mut terminal = Command::new("script");
+                terminal.args([
+                    "-qec",
+                    &format!("stty cols 60 rows 24; {}", words.join(" ")),
+                    "/dev/null",
+                ]);
+                terminal.envs(
+                    job.get_envs()
+                        .filter_map(|(name, value)| Some((name, value?))),
+                );
+                terminal
+                    .env("TERM", "xterm")
+                    .env_remove("CI")
+                    .env_remove("NO_COLOR")
+                    .envs(no_color);
+                let shown = output(terminal, stack).await?;
+                for expected in [
+                    "● 50%",
+                    "● watch",
+                    "● home",
+                    "\x1b[2K",
+                    &format!("v1={build}"),
+                ] {
+                    ensure!(shown.contains(expected), "no {expected:?} in {shown:?}");
+                }
+                ensure!(
+                    shown.matches("promoted").count() == 1
+                        && shown.contains("\x1b[0m") == no_color.is_none(),
+                    "{shown:?}"
+                );
+                ensure!(
+                    shown
+                        .lines()
+                        .all(|it| it.contains('\x1b') || it.chars().count() <= 60),
+                    "{shown:?}"
+                );
             }
-            ensure!(
-                shown.matches("promoted").count() == 1
-                    && shown.contains("\x1b[0m") == no_color.is_none(),
-                "{shown:?}"
-            );
-            ensure!(
-                shown
-                    .lines()
-                    .all(|it| it.contains('\x1b') || it.chars().count() <= 60),
-                "{shown:?}"
-            );
-        }
-        Ok(())
-    })
-    .await
+            Ok(())
+        })
+        .await
+    }
 }
