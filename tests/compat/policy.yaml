@@ -141,3 +141,17 @@ services:
     unit: [{ header: x-user-id }]
     rollout: { slots: [home, canary], home: home, weight: 20, steps: [20, 40, 100], within: 12h, watch: 1s }
     degrade: {}
+  - name: smoking
+    routes: [{ name: smoking, path: "/smoking/{*rest}" }]
+    versions: [{ name: home, cluster: demo_v1 }, { name: canary, cluster: demo_v2 }]
+    default: home
+    unit: [{ header: x-user-id }]
+    rollout: { slots: [home, canary], home: home, weight: 20, steps: [20, 40, 100], within: 12h, watch: 1s }
+    degrade: {}
+  - name: cancelled
+    routes: [{ name: cancelled, path: "/cancelled/{*rest}" }]
+    versions: [{ name: home, cluster: demo_v1 }, { name: canary, cluster: demo_v2 }]
+    default: home
+    unit: [{ header: x-user-id }]
+    rollout: { slots: [home, canary], home: home, weight: 20, steps: [20, 40, 100], within: 12h, watch: 1s }
+    degrade: {}

@@ -4,6 +4,7 @@
 mod adoption;
 mod aliases;
 mod facts;
+mod failovers;
 mod fixtures;
 mod gate;
 mod installation;
@@ -21,6 +22,8 @@ mod program_05c0a47;
 mod program_5e5d1f5;
 #[path = "../compat/acedba2/program/main.rs"]
 mod program_acedba2;
+#[path = "../compat/e95df50/program/main.rs"]
+mod program_e95df50;
 mod record;
 mod step;
 mod upgrade;

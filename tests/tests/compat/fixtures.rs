@@ -49,6 +49,29 @@ pub(super) fn lines(text: &str) -> impl Iterator<Item = &str> {
         .filter(|line| !line.is_empty() && !line.starts_with('#'))
 }
 
+/// A new directory with one of the policies in `tests/compat/`.
+pub(super) fn with_policy(name: &str) -> Result<tempfile::TempDir> {
+    let dir = tempfile::tempdir()?;
+    fs::copy(root().join(name), dir.path().join("policy.yaml"))?;
+    Ok(dir)
+}
+
+/// Archives the directory of an installation.
+pub(super) fn pack(dir: &Path, archive: &Path) -> Result<()> {
+    let left_out = [
+        "logs",
+        "*.sock*",
+        "admin-token",
+        "*reserve*",
+        "*-shm",
+        "*.wasm",
+    ];
+    let mut tar = Command::new("tar");
+    tar.args(left_out.map(|name| format!("--exclude={name}")));
+    tar.args(["--numeric-owner", "--owner=0", "--group=0", "-czf"]);
+    output(tar.arg(archive).arg(".").current_dir(dir)).map(drop)
+}
+
 /// Unpacks an archive into a new directory.
 pub(super) fn unpack(archive: &Path) -> Result<tempfile::TempDir> {
     let dir = tempfile::tempdir()?;

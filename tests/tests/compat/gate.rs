@@ -8,43 +8,83 @@ use std::process::Command;
 use anyhow::{Context, Result, ensure};
 use ombre_tests::binaries;
 
-use super::facts;
 use super::fixtures::{self, TRANSCRIPT, Transcript, list, name, output, releases};
 use super::installation::Installation;
+use super::{facts, failovers};
 
 /// The most missing facts that a report lists for one step.
 const SHOWN: usize = 20;
 
-/// Each release has tests of its own, so that they run in parallel.
+/// Each release has tests of its own, so that they run in parallel. `make test` runs the module `latest`.
 macro_rules! replays {
-    ($($module:ident: $release:literal,)*) => {
+    ($($module:ident: $release:literal $(+ $part:ident)*,)*) => {
         $(mod $module {
+            use super::*;
+
             #[tokio::test(flavor = "multi_thread")]
-            async fn routes_commands_and_metrics_answer_as_released() -> anyhow::Result<()> {
-                super::check_archives($release, "scenario").await
+            async fn routes_commands_and_metrics_answer_as_released() -> Result<()> {
+                check_archives($release, "scenario").await
             }
 
             #[tokio::test(flavor = "multi_thread")]
-            async fn stored_state_opens_whole_and_moves_no_user() -> anyhow::Result<()> {
-                super::check_archives($release, "state").await
+            async fn stored_state_opens_whole_and_moves_no_user() -> Result<()> {
+                check_archives($release, "state.").await
             }
+
+            $(replays!(@$part $release);)*
         })*
 
         #[test]
-        fn every_release_is_replayed() -> Result<()> {
-            assert_eq!(Vec::from_iter(releases()?.iter().map(|it| name(it))), [$($release),*]);
+        fn every_archive_is_replayed() -> Result<()> {
+            let mut replayed = BTreeSet::new();
+            $(replayed.insert(concat!($release $(, " + ", stringify!($part))*).to_owned());)*
+            assert_eq!(replayed, BTreeSet::from_iter(releases()?.iter().map(|it| contents(it))));
             Ok(())
+        }
+    };
+    (@migrated $release:literal) => {
+        #[tokio::test(flavor = "multi_thread")]
+        async fn migrated_state_opens_whole_and_moves_no_user() -> Result<()> {
+            check_archives($release, "state-from-").await
+        }
+    };
+    (@postgres $release:literal) => {
+        #[tokio::test(flavor = "multi_thread")]
+        async fn postgres_state_opens_whole_and_moves_no_user() -> Result<()> {
+            check_archives($release, "state-postgres").await
+        }
+    };
+    (@failovers $release:literal) => {
+        #[tokio::test(flavor = "multi_thread")]
+        async fn failovers_continue_from_each_stage() -> Result<()> {
+            failovers::check($release).await
         }
     };
 }
 
 replays! {
-    of_05c0a47: "05c0a47",
-    of_2144a06: "2144a06",
     of_2df4c3a: "2df4c3a",
-    of_43b4065: "43b4065",
-    of_5e5d1f5: "5e5d1f5",
-    of_acedba2: "acedba2",
+    of_2144a06: "2144a06" + migrated + postgres,
+    of_43b4065: "43b4065" + migrated + postgres,
+    of_5e5d1f5: "5e5d1f5" + migrated + postgres,
+    of_acedba2: "acedba2" + migrated + postgres,
+    of_05c0a47: "05c0a47" + migrated + postgres,
+    latest: "e95df50" + migrated + postgres + failovers,
+}
+
+/// What a release's folder holds, as `replays!` lists it.
+fn contents(release: &Path) -> String {
+    let mut contents = name(release);
+    for (part, prefix) in [
+        ("migrated", "state-from-"),
+        ("postgres", "state-postgres"),
+        ("failovers", "failovers"),
+    ] {
+        if list(release, prefix).is_ok() {
+            contents += &format!(" + {part}");
+        }
+    }
+    contents
 }
 
 #[tokio::test(flavor = "multi_thread")]

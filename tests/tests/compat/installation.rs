@@ -32,7 +32,7 @@ pub(super) struct Installation {
     /// An event stream, and what it has sent so far.
     pub(super) events: Option<(reqwest::Response, String)>,
     api: Port,
-    _upstreams: [Upstream; 3],
+    upstreams: [Upstream; 3],
     pub(super) dir: TempDir,
 }
 
@@ -100,7 +100,7 @@ impl Installation {
             envoy: Envoy::with_config(config, listeners, &dir.path().join("logs"))?,
             events: None,
             api,
-            _upstreams: upstreams,
+            upstreams,
             dir,
         };
         started.envoy.ready().await?;
@@ -134,6 +134,16 @@ impl Installation {
             Ok(())
         })
         .await
+    }
+
+    /// The upstream of the cluster `demo_v2`.
+    pub(super) const fn v2(&self) -> &Upstream {
+        &self.upstreams[1]
+    }
+
+    /// The upstream of the cluster `failing`.
+    pub(super) const fn failing(&self) -> &Upstream {
+        &self.upstreams[2]
     }
 
     /// Runs `ombre` in the background.

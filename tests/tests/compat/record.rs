@@ -7,10 +7,10 @@ use std::{env, fs};
 use anyhow::Result;
 use ombre_tests::binaries;
 
-use super::adoption;
 use super::facts::EMPTY;
 use super::fixtures::{self, DUMP, TRANSCRIPT, Transcript, output};
 use super::installation::{Installation, serve_takes};
+use super::{adoption, failovers};
 
 /// Facts that depend on which requests a tick saw, and on which check noticed them first. The OpenAPI document and the
 /// stored history have these fields.
@@ -27,14 +27,7 @@ const JUDGED: [&str; 5] = [
 async fn record() -> Result<()> {
     let release = fixtures::root().join(env::var("OMBRE_RECORD")?);
     let config = release.join("envoy/envoy.yaml");
-    let fresh = || -> Result<_> {
-        let dir = tempfile::tempdir()?;
-        fs::copy(
-            fixtures::root().join("policy.yaml"),
-            dir.path().join("policy.yaml"),
-        )?;
-        Ok(dir)
-    };
+    let fresh = || fixtures::with_policy("policy.yaml");
     let mut installation = Installation::start(fresh()?, &config).await?;
     let mut scenario = transcript(&mut installation, "scenario.txt").await?;
     // Timing decides which phases a fail-back passes. The stored history has their fields.
@@ -51,6 +44,7 @@ async fn record() -> Result<()> {
         store(installation, &release.join("state-postgres.tar.gz")).await?;
     }
     adoption::record(&release).await?;
+    failovers::record(&release).await?;
     for earlier in fixtures::releases()?.iter().filter(|it| **it != release) {
         let dir = fixtures::unpack(&earlier.join("state.tar.gz"))?;
         let archive = release.join(format!("state-from-{}.tar.gz", fixtures::name(earlier)));
@@ -114,16 +108,5 @@ async fn store(mut installation: Installation, archive: &Path) -> Result<()> {
 
 fn pack(dir: &Path, transcript: &Transcript, archive: &Path) -> Result<()> {
     fs::write(dir.join(TRANSCRIPT), serde_json::to_vec_pretty(transcript)?)?;
-    let left_out = [
-        "logs",
-        "*.sock*",
-        "admin-token",
-        "*reserve*",
-        "*-shm",
-        "*.wasm",
-    ];
-    let mut tar = Command::new("tar");
-    tar.args(left_out.map(|name| format!("--exclude={name}")));
-    tar.args(["--numeric-owner", "--owner=0", "--group=0", "-czf"]);
-    output(tar.arg(archive).arg(".").current_dir(dir)).map(drop)
+    fixtures::pack(dir, archive)
 }

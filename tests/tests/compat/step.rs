@@ -106,6 +106,8 @@ impl Installation {
             }
             ("PAGES", path) => *text = self.open_pages_at_one_share(path).await?,
             ("ASK", request) => *text = self.ask(request).await?.to_string(),
+            // For a request whose answer depends on timing.
+            ("SEND", request) => drop(self.request(request)?.send().await?),
             ("OUTAGE", service) => self.outage(service).await?,
             ("PROMOTE", service) => self.promote(service).await?,
             _ => {
