@@ -1,6 +1,8 @@
 //! W3C baggage: reads one member, and merges ombre's member into the list of a request.
 //! Other members stay byte for byte, within the limits of the W3C recommendation, section 3.3.2.
 
+use crate::path::Decoded;
+
 /// The most members that a list may have.
 const MAX_MEMBERS: usize = 64;
 /// The longest list in bytes, commas included.
@@ -15,9 +17,17 @@ pub fn get<'a>(value: &'a [u8], key: &[u8]) -> Option<&'a [u8]> {
     })
 }
 
+/// The number of members that a propagator may read as `key`, in the values of all `baggage` headers.
+pub(crate) fn count_spellings<'a>(values: impl Iterator<Item = &'a [u8]>, key: &[u8]) -> usize {
+    values
+        .flat_map(members)
+        .filter(|member| is_spelling_of(member, key))
+        .count()
+}
+
 /// Replaces the content of `out` by one list: first the member `key=value`, then the others in their order.
 ///
-/// `existing` are the values of all `baggage` headers of the request. Their members with the same key are
+/// `existing` are the values of all `baggage` headers of the request. Their members with any spelling of the key are
 /// left out. The new member comes first, because the limits cut the list at its end.
 /// `key` and `value` must be short, and percent-encoded where needed; a color never needs it.
 pub fn merge<'a>(
@@ -32,7 +42,7 @@ pub fn merge<'a>(
     out.extend_from_slice(value);
     let mut count = 1;
     for member in existing.flat_map(members) {
-        if split_member(member).is_some_and(|(found, _)| found == key) {
+        if is_spelling_of(member, key) {
             continue;
         }
         // Not only this member is dropped but all after it, so that the list has no gaps.
@@ -43,6 +53,21 @@ pub fn merge<'a>(
         out.extend_from_slice(member);
         count += 1;
     }
+}
+
+/// Whether a propagator may forward this member under `key`.
+///
+/// The recommendation compares keys byte for byte. OpenTelemetry's propagators, depending on language and version,
+/// percent-decode them, read `+` as a space, strip Unicode whitespace and convert them to lower case. The next hop would
+/// then trust a member that this hop never saw.
+fn is_spelling_of(member: &[u8], key: &[u8]) -> bool {
+    let Some((sent, _)) = split_member(member) else {
+        return false;
+    };
+    let normalized = Decoded { rest: sent }
+        .filter(|byte| byte.is_ascii_graphic() && *byte != b'+')
+        .map(|byte| byte.to_ascii_lowercase());
+    sent == key || normalized.eq(key.iter().copied())
 }
 
 /// The members of one header value, without empty ones, which clients send although the grammar forbids it.

@@ -154,6 +154,14 @@ impl<'a> RequestView<'a> {
         self.find(Field::Baggage, |value| baggage::get(value, BAGGAGE_KEY))
     }
 
+    /// The number of baggage members that could reach the next hop as the color.
+    pub(crate) fn baggage_color_count(&self) -> usize {
+        if !self.has(Field::Baggage) {
+            return 0;
+        }
+        baggage::count_spellings(self.all(Field::Baggage), BAGGAGE_KEY)
+    }
+
     fn find<T>(&self, field: Field, read: impl FnMut(&'a [u8]) -> Option<T>) -> Option<T> {
         // First, because most requests do not have the header.
         self.has(field).then(|| self.all(field).find_map(read))?

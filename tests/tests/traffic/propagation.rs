@@ -165,6 +165,43 @@ async fn baggage_is_merged_and_not_replaced() -> Result<()> {
 }
 
 #[tokio::test]
+async fn client_cannot_smuggle_a_color_past_a_service() -> Result<()> {
+    let restricted = POLICY.replacen("colors:", "color_sources: [header]\n    colors:", 1);
+    Stack::with(&restricted, async |stack| {
+        let cases: [(&str, &[&str], &str); 6] = [
+            ("/front/x", &["traffic%2Dcolor=gray,a=1"], "prod"),
+            ("/front/x", &["a=1", "+Traffic-Color=gray"], "prod"),
+            ("/front/x", &["a=1,\u{a0}traffic-color=gray"], "prod"),
+            // This service reads the baggage, and the next hop must get the color that it has read.
+            ("/back/x", &["traffic%2dcolor=gray,a=1"], "prod"),
+            (
+                "/back/x",
+                &["traffic-color=blue,a=1,traffic-color=gray"],
+                "blue",
+            ),
+            (
+                "/back/x",
+                &["traffic-color=blue,a=1", "%20traffic-color=gray"],
+                "blue",
+            ),
+        ];
+        for (path, sent, color) in cases {
+            let ask = sent
+                .iter()
+                .fold(Ask::get(path), |ask, value| ask.header("baggage", value));
+            let echo = echo(stack, &ask).await?;
+            let forwarded = echo.header("baggage").unwrap_or_default();
+            ensure!(
+                forwarded == format!("traffic-color={color},a=1"),
+                "{path} with {sent:?}: {forwarded}"
+            );
+        }
+        Ok(())
+    })
+    .await
+}
+
+#[tokio::test]
 async fn request_id_address_and_path_are_forwarded() -> Result<()> {
     Setup::with_cluster_header(POLICY)
         .run(async |stack| {

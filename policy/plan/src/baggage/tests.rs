@@ -74,6 +74,32 @@ fn merged_member_is_first_and_others_are_unchanged() {
 }
 
 #[test]
+fn keys_that_a_propagator_normalizes_are_replaced() {
+    let cases: [(&str, &[u8]); 9] = [
+        ("encoded", b"c%6Flor=gray"),
+        ("encoded_in_lower_case", b"c%6flor=gray"),
+        ("plus", b"+color=gray"),
+        ("encoded_space", b"%20color%20=gray"),
+        ("control_character", b"%1Fcolor=gray"),
+        ("encoded_no_break_space", b"%C2%A0color=gray"),
+        ("raw_no_break_space", b"\xa0color=gray"),
+        ("upper_case", b"Color=gray"),
+        ("properties", b"%63olor=gray;ttl=3"),
+    ];
+    for (name, member) in cases {
+        assert_eq!(get(member, b"color"), None, "{name}");
+        assert_eq!(count_spellings([member].into_iter(), b"color"), 1, "{name}");
+        assert_eq!(merged(&[b"a=1", member]), "color=red,a=1", "{name}");
+    }
+}
+
+#[test]
+fn similar_keys_are_kept() {
+    let others = "colors=1,my-color=2,colo=3,color%=4,a=color%3Dgray";
+    assert_eq!(merged(&[others.as_bytes()]), format!("color=red,{others}"));
+}
+
+#[test]
 fn list_is_cut_at_64_members() {
     let existing: Vec<String> = (0..70).map(|n| format!("k{n}=v")).collect();
     let list = merged(&[existing.join(",").as_bytes()]);
@@ -114,6 +140,15 @@ mod properties {
         fn merging_twice_equals_merging_once(existing in "([a-c]|color)[= ;,]{0,2}[a-z0-9,;= ]{0,40}") {
             let once = merged(&[existing.as_bytes()]);
             prop_assert_eq!(merged(&[once.as_bytes()]), once);
+        }
+
+        #[test]
+        fn no_spelling_of_the_key_survives(
+            padding in "(\\+|%20|%09|%1F|%C2%A0|\u{a0}|\u{feff}){0,3}",
+            key in "(c|C|%63)(o|%6f|%4F)(l|%6C)(o|O)(r|%72)",
+        ) {
+            let sent = format!("a=1,{padding}{key}{padding}=gray,b=2");
+            prop_assert_eq!(merged(&[sent.as_bytes()]), "color=red,a=1,b=2");
         }
 
         #[test]

@@ -122,9 +122,10 @@ impl Routed<'_> {
             edit(Edit::Set(name, color));
         }
         let carried = match seen.source {
-            Some(ColorSource::Baggage) => true,
+            // ombre reads the first of several members, and propagators forward the last.
+            Some(ColorSource::Baggage) => self.request.baggage_color_count() == 1,
             // This service may have ignored the color in the baggage. The next hop must not use it.
-            None => self.request.baggage_color().is_none(),
+            None => self.request.baggage_color_count() == 0,
             Some(_) => false,
         };
         if !carried && self.switches.has(FeatureSwitch::Baggage) {
