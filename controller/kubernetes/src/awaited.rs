@@ -8,7 +8,7 @@ use crate::deployment::{Deployment, revision};
 use crate::json::{at, text};
 use crate::mesh::Kind;
 use crate::names::GROUP;
-use crate::status::{Revision, Status};
+use crate::status::{Phase, Revision, Status};
 pub use crate::workload::resources::DEPLOYMENT;
 
 /// The kind `Release`.
@@ -72,5 +72,72 @@ pub fn outcome(release: &Value, revision: &str) -> (Outcome, String) {
             (Outcome::Released, ready.message.clone())
         }
         Some(ready) => (Outcome::Pending, ready.message.clone()),
+    }
+}
+
+/// Whether an operator has resumed a workload's Deployment, and the status still has the verdict that held it back.
+///
+/// A resume changes neither the template nor the Release's generation, so [`outcome`] cannot tell.
+pub fn is_overruled(release: &Value, deployment: &Value) -> bool {
+    let status = Status::deserialize(at(release, "/status")).unwrap_or_default();
+    let is_accepted = status
+        .condition("Accepted")
+        .is_some_and(|condition| condition.status == "True");
+    // While it finishes a promoted candidate, ombre itself has resumed the Deployment.
+    let is_held_back = status.candidate.is_some() && status.phase != Some(Phase::Finishing);
+    !at(release, "/spec/workload").is_null()
+        && is_accepted
+        && is_held_back
+        && *at(deployment, "/spec/paused") != true
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn only_an_operators_resume_overrules_a_verdict() {
+        for (name, field, phase, accepted, is_paused, expected) in [
+            ("forced", "workload", "FailedBack", "True", false, true),
+            ("stalled", "workload", "Waiting", "True", false, true),
+            (
+                "still_paused",
+                "workload",
+                "FailedBack",
+                "True",
+                true,
+                false,
+            ),
+            (
+                "stuck_rollout",
+                "workload",
+                "Finishing",
+                "True",
+                false,
+                false,
+            ),
+            ("invalid_spec", "workload", "Waiting", "False", false, false),
+            (
+                "never_paused",
+                "deployments",
+                "FailedBack",
+                "True",
+                false,
+                false,
+            ),
+        ] {
+            let release = json!({
+                "spec": { field: {} },
+                "status": {
+                    "phase": phase,
+                    "candidate": { "version": "candidate" },
+                    "conditions": [{ "type": "Accepted", "status": accepted }],
+                },
+            });
+            let deployment = json!({ "spec": { "paused": is_paused.then_some(true) } });
+            assert_eq!(is_overruled(&release, &deployment), expected, "{name}");
+        }
     }
 }

@@ -24,14 +24,11 @@ pub(super) fn wait(
         "`{key}` is not NAMESPACE/RELEASE"
     );
     let client = runtime.block_on(Client::new())?;
-    let (_, revision) = runtime.block_on(read(&client, &key))?;
+    let (release, deployment) = runtime.block_on(read(&client, &key))?;
+    let revision = awaited::template(&release, &deployment);
     let (message, ended) = Polling::new(timeout, output).until(|_| {
         let (outcome, message) = match runtime.block_on(read(&client, &key)) {
-            Ok((release, present)) if present == revision => awaited::outcome(&release, &revision),
-            Ok((_, present)) => (
-                Outcome::Failed,
-                format!("the template {present} has replaced it"),
-            ),
+            Ok((release, deployment)) => outcome(&release, &deployment, &revision),
             // Only an error of the API server can be transient.
             Err(error) if error.is::<Error>() => return Err(error),
             Err(error) => return Ok((Err(error), Progress::Ended(Ended::Failed))),
@@ -57,8 +54,25 @@ pub(super) fn wait(
     Ok(ended)
 }
 
-/// The Release, and the revision of its Deployment's template.
-async fn read(client: &Client, key: &Key) -> anyhow::Result<(Value, String)> {
+fn outcome(release: &Value, deployment: &Value, revision: &str) -> (Outcome, String) {
+    let present = awaited::template(release, deployment);
+    if present != revision {
+        return (
+            Outcome::Failed,
+            format!("the template {present} has replaced it"),
+        );
+    }
+    match awaited::outcome(release, revision) {
+        (Outcome::Failed, _) if awaited::is_overruled(release, deployment) => (
+            Outcome::Pending,
+            "the controller has not yet observed that the Deployment was resumed".to_owned(),
+        ),
+        outcome => outcome,
+    }
+}
+
+/// The Release and its Deployment.
+async fn read(client: &Client, key: &Key) -> anyhow::Result<(Value, Value)> {
     let release = client.get(RELEASE, key).await?;
     let name = awaited::deployment(&release).with_context(|| {
         format!(
@@ -66,11 +80,8 @@ async fn read(client: &Client, key: &Key) -> anyhow::Result<(Value, String)> {
             key.service()
         )
     })?;
-    let revision = awaited::template(
-        &release,
-        &client
-            .get(DEPLOYMENT, &Key::new(&key.namespace, name))
-            .await?,
-    );
-    Ok((release, revision))
+    let deployment = client
+        .get(DEPLOYMENT, &Key::new(&key.namespace, name))
+        .await?;
+    Ok((release, deployment))
 }
