@@ -51,6 +51,16 @@ impl Team {
     }
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn advised_commit_ships_a_removed_endpoint() -> Result<()> {
+    let team = Team::start(true).await?;
+    let _load = team.browse()?;
+    let build = "image=shop:feedless";
+    team.upgrade(&format!("{build},{DEADLINE}")).await?;
+    team.declare(build, &team.advised_lines().await?).await?;
+    team.ends(0, "is released").await
+}
+
 mod long {
     use super::*;
 
@@ -109,16 +119,6 @@ mod long {
             .await?;
         let lines = team.advised_lines().await?;
         team.declare(build, &format!("{RETYPED}\n{lines}")).await?;
-        team.ends(0, "is released").await
-    }
-
-    #[tokio::test(flavor = "multi_thread")]
-    async fn advised_commit_ships_a_removed_endpoint() -> Result<()> {
-        let team = Team::start(true).await?;
-        let _load = team.browse()?;
-        let build = "image=shop:feedless";
-        team.upgrade(&format!("{build},{DEADLINE}")).await?;
-        team.declare(build, &team.advised_lines().await?).await?;
         team.ends(0, "is released").await
     }
 

@@ -1,56 +1,54 @@
 //! `degrade_to` in a Release.
 
-mod long {
-    use anyhow::{Result, ensure};
-    use ombre_tests::client::{Ask, ask};
-    use ombre_tests::kubernetes::Options;
-    use ombre_tests::poll::eventually;
-    use ombre_tests::release::{LONG, text};
-    use ombre_tests::standing::Clients;
-    use ombre_tests::upstream::Faults;
-    use serde_json::json;
+use anyhow::{Result, ensure};
+use ombre_tests::client::{Ask, ask};
+use ombre_tests::kubernetes::Options;
+use ombre_tests::poll::eventually;
+use ombre_tests::release::{LONG, text};
+use ombre_tests::standing::Clients;
+use ombre_tests::upstream::Faults;
+use serde_json::json;
 
-    use crate::kubernetes::shop::Shop;
+use crate::kubernetes::shop::Shop;
 
-    fn for_v2() -> Ask {
-        Ask::get("/shop/a").header("accept", "application/vnd.api+v2")
-    }
+fn for_v2() -> Ask {
+    Ask::get("/shop/a").header("accept", "application/vnd.api+v2")
+}
 
-    /// Waits until the second version's guard is in this state, and this upstream answers its requests.
-    async fn reaches(shop: &Shop, guard: &str, upstream: &str) -> Result<()> {
-        eventually(LONG, guard, async || {
-            let status = shop.controller.json("/v1/status").await?;
-            let found = text(&status, "/health/0/versions/1/guard");
-            ensure!(found == guard, "{:#}", status["health"]);
-            let answer = ask(shop.gateway.address("http")?, &for_v2()).await?;
-            ensure!(
-                answer.status == 200 && answer.echo()?.version == upstream,
-                answer.seen()
-            );
-            Ok(())
-        })
-        .await
-    }
+/// Waits until the second version's guard is in this state, and this upstream answers its requests.
+async fn reaches(shop: &Shop, guard: &str, upstream: &str) -> Result<()> {
+    eventually(LONG, guard, async || {
+        let status = shop.controller.json("/v1/status").await?;
+        let found = text(&status, "/health/0/versions/1/guard");
+        ensure!(found == guard, "{:#}", status["health"]);
+        let answer = ask(shop.gateway.address("http")?, &for_v2()).await?;
+        ensure!(
+            answer.status == 200 && answer.echo()?.version == upstream,
+            answer.seen()
+        );
+        Ok(())
+    })
+    .await
+}
 
-    #[tokio::test(flavor = "multi_thread")]
-    async fn stable_service_takes_over_until_v2_recovers() -> Result<()> {
-        let shop = Shop::start(Options::default(), json!({})).await?;
-        let mut release = shop.release("detect: [accept], degrade: {}")?;
-        let versions = &mut release["spec"]["versions"];
-        versions[0]["api"] = json!("v1");
-        versions[1]["api"] = json!("v2");
-        versions[1]["degrade_to"] = json!("stable");
-        shop.cluster.api.apply(&release).await?;
-        reaches(&shop, "serving", "candidate").await?;
+#[tokio::test(flavor = "multi_thread")]
+async fn stable_service_takes_over_until_v2_recovers() -> Result<()> {
+    let shop = Shop::start(Options::default(), json!({})).await?;
+    let mut release = shop.release("detect: [accept], degrade: {}")?;
+    let versions = &mut release["spec"]["versions"];
+    versions[0]["api"] = json!("v1");
+    versions[1]["api"] = json!("v2");
+    versions[1]["degrade_to"] = json!("stable");
+    shop.cluster.api.apply(&release).await?;
+    reaches(&shop, "serving", "candidate").await?;
 
-        let gateway = shop.gateway.address("http")?;
-        let _clients = [Ask::get("/shop/a"), for_v2()].map(|it| Clients::start(gateway, it, 10));
-        shop.candidate.set_faults(Faults {
-            fail: 1.0,
-            ..Faults::default()
-        });
-        reaches(&shop, "degraded", "stable").await?;
-        shop.candidate.set_faults(Faults::default());
-        reaches(&shop, "serving", "candidate").await
-    }
+    let gateway = shop.gateway.address("http")?;
+    let _clients = [Ask::get("/shop/a"), for_v2()].map(|it| Clients::start(gateway, it, 10));
+    shop.candidate.set_faults(Faults {
+        fail: 1.0,
+        ..Faults::default()
+    });
+    reaches(&shop, "degraded", "stable").await?;
+    shop.candidate.set_faults(Faults::default());
+    reaches(&shop, "serving", "candidate").await
 }

@@ -12,6 +12,42 @@ use super::team::{CANDIDATE, CHECKOUT, Team, refusal};
 
 const RESUME: &str = "rollout resume deployment/checkout";
 
+#[tokio::test(flavor = "multi_thread")]
+async fn undo_rolls_at_once_and_a_second_gets_a_canary() -> Result<()> {
+    let team = Team::start(true).await?;
+    team.hotfix("image=shop:2").await?;
+    team.kubectl("rollout undo deployment/checkout").await?;
+    team.kubectl("rollout status deployment/checkout --timeout=60s")
+        .await?;
+    team.rests_on("shop:1").await?;
+    ensure!(team.candidates_of("shop:1").await == 0);
+
+    team.kubectl("delete hpa checkout").await?;
+    team.kubectl("rollout undo deployment/checkout").await?;
+    let status = team.shop.shows(CHECKOUT, "Progressing Progressing").await?;
+    ensure!(!status.to_string().contains("HPA"), "{status}");
+    team.kubectl("scale deployment/checkout --replicas=0")
+        .await?;
+    team.has("checkout", "/status/replicas", Value::Null)
+        .await?;
+    let stable = team.kubelet.pods_of("shop:1").await.len();
+    let undone = async || {
+        team.kubelet
+            .pods_of("shop:2")
+            .await
+            .into_keys()
+            .filter(|name| !name.starts_with(CANDIDATE))
+            .count()
+    };
+    let before = undone().await;
+    team.kubectl("scale deployment/checkout --replicas=2")
+        .await?;
+    team.has("checkout", "/status/availableReplicas", json!(2))
+        .await?;
+    ensure!(team.kubelet.pods_of("shop:1").await.len() == stable + 2 && undone().await == before);
+    Ok(())
+}
+
 mod long {
     use ombre_tests::kubernetes::run;
     use ombre_tests::poll::eventually;
@@ -242,44 +278,6 @@ mod long {
         ensure!(
             !phases.is_empty() && phases.lines().all(|it| it == "FailedBack"),
             "{phases}"
-        );
-        Ok(())
-    }
-
-    #[tokio::test(flavor = "multi_thread")]
-    async fn undo_rolls_at_once_and_a_second_gets_a_canary() -> Result<()> {
-        let team = Team::start(true).await?;
-        team.hotfix("image=shop:2").await?;
-        team.kubectl("rollout undo deployment/checkout").await?;
-        team.kubectl("rollout status deployment/checkout --timeout=60s")
-            .await?;
-        team.rests_on("shop:1").await?;
-        ensure!(team.candidates_of("shop:1").await == 0);
-
-        team.kubectl("delete hpa checkout").await?;
-        team.kubectl("rollout undo deployment/checkout").await?;
-        let status = team.shop.shows(CHECKOUT, "Progressing Progressing").await?;
-        ensure!(!status.to_string().contains("HPA"), "{status}");
-        team.kubectl("scale deployment/checkout --replicas=0")
-            .await?;
-        team.has("checkout", "/status/replicas", Value::Null)
-            .await?;
-        let stable = team.kubelet.pods_of("shop:1").await.len();
-        let undone = async || {
-            team.kubelet
-                .pods_of("shop:2")
-                .await
-                .into_keys()
-                .filter(|name| !name.starts_with(CANDIDATE))
-                .count()
-        };
-        let before = undone().await;
-        team.kubectl("scale deployment/checkout --replicas=2")
-            .await?;
-        team.has("checkout", "/status/availableReplicas", json!(2))
-            .await?;
-        ensure!(
-            team.kubelet.pods_of("shop:1").await.len() == stable + 2 && undone().await == before
         );
         Ok(())
     }

@@ -80,6 +80,39 @@ async fn blind_and_back(
     Ok(())
 }
 
+#[tokio::test]
+async fn candidate_fails_back_on_prometheus_evidence() -> Result<()> {
+    let port = Port::free()?;
+    let url = Prometheus::url(&port);
+    let evidence = "interval: 2s, judge: 2s, short: 6s, window: 6s, longest: 12s, stale: 5s";
+    let arguments = [
+        "--evidence-promql",
+        &url,
+        "--promql-selector",
+        r#"job="edge""#,
+    ];
+    let setup = Setup::with_cluster_header(&policy(evidence)).arguments(&arguments);
+    setup
+        .run(async |stack| {
+            let mut store = Prometheus::start(port, &[stack.envoy.admin()], stack.dir())?;
+            store.ready().await?;
+            eventually(LONG, "Prometheus is the only source", async || {
+                let services = stack.controller.json("/v1/services").await?;
+                let sources = services.pointer("/sources").and_then(Value::as_array);
+                let sources = sources.into_iter().flatten();
+                let urls: Vec<&str> = sources.map(|it| text(it, "/url")).collect();
+                ensure!(urls == [format!("{url}/")], "{services:#}");
+                Ok(())
+            })
+            .await?;
+            let store = std::cell::RefCell::new(store);
+            let cut = || store.borrow_mut().kill();
+            let open = async || store.borrow_mut().restart();
+            blind_and_back(stack, cut, open).await
+        })
+        .await
+}
+
 mod long {
     use super::*;
 
@@ -103,39 +136,6 @@ mod long {
                     way.open(envoy);
                     Ok(())
                 };
-                blind_and_back(stack, cut, open).await
-            })
-            .await
-    }
-
-    #[tokio::test]
-    async fn candidate_fails_back_on_prometheus_evidence() -> Result<()> {
-        let port = Port::free()?;
-        let url = Prometheus::url(&port);
-        let evidence = "interval: 2s, judge: 2s, short: 6s, window: 6s, longest: 12s, stale: 5s";
-        let arguments = [
-            "--evidence-promql",
-            &url,
-            "--promql-selector",
-            r#"job="edge""#,
-        ];
-        let setup = Setup::with_cluster_header(&policy(evidence)).arguments(&arguments);
-        setup
-            .run(async |stack| {
-                let mut store = Prometheus::start(port, &[stack.envoy.admin()], stack.dir())?;
-                store.ready().await?;
-                eventually(LONG, "Prometheus is the only source", async || {
-                    let services = stack.controller.json("/v1/services").await?;
-                    let sources = services.pointer("/sources").and_then(Value::as_array);
-                    let sources = sources.into_iter().flatten();
-                    let urls: Vec<&str> = sources.map(|it| text(it, "/url")).collect();
-                    ensure!(urls == [format!("{url}/")], "{services:#}");
-                    Ok(())
-                })
-                .await?;
-                let store = std::cell::RefCell::new(store);
-                let cut = || store.borrow_mut().kill();
-                let open = async || store.borrow_mut().restart();
                 blind_and_back(stack, cut, open).await
             })
             .await

@@ -89,49 +89,45 @@ async fn heal(stack: &Stack) -> Result<()> {
     .await
 }
 
-mod long {
-    use super::*;
+#[tokio::test]
+async fn simulation_of_a_recording_moves_as_the_controller_did() -> Result<()> {
+    Stack::with(POLICY, async |stack| {
+        hold(stack).await?;
+        let load = loaded(stack).await?;
+        let recording = stack.dir().join("recording.jsonl");
+        let mut recorder = record(stack, &recording)?;
+        recorded(&recording, WARM_UP)
+            .await
+            .with_context(|| recorder.log_tail())?;
+        stack.v2.set_faults(Faults {
+            fail: 1.0,
+            ..Faults::default()
+        });
+        command(stack, json!("resume")).await?;
+        phase(stack, "failed_back").await?;
+        heal(stack).await?;
+        let lines = fs::read_to_string(&recording)?.lines().count();
+        recorded(&recording, lines + 2).await?;
+        recorder.terminate(Duration::from_secs(5)).await?;
+        load.stop().await?;
 
-    #[tokio::test]
-    async fn simulation_of_a_recording_moves_as_the_controller_did() -> Result<()> {
-        Stack::with(POLICY, async |stack| {
-            hold(stack).await?;
-            let load = loaded(stack).await?;
-            let recording = stack.dir().join("recording.jsonl");
-            let mut recorder = record(stack, &recording)?;
-            recorded(&recording, WARM_UP)
-                .await
-                .with_context(|| recorder.log_tail())?;
-            stack.v2.set_faults(Faults {
-                fail: 1.0,
-                ..Faults::default()
-            });
-            command(stack, json!("resume")).await?;
-            phase(stack, "failed_back").await?;
-            heal(stack).await?;
-            let lines = fs::read_to_string(&recording)?.lines().count();
-            recorded(&recording, lines + 2).await?;
-            recorder.terminate(Duration::from_secs(5)).await?;
-            load.stop().await?;
-
-            let history = transitions(stack).await?;
-            let moved = history
-                .iter()
-                .filter_map(|entry| entry.pointer("/detail/transition"));
-            let moved: Vec<Value> = moved.cloned().collect();
-            let failed_back = history
-                .iter()
-                .find(|entry| text(entry, "/detail/event/judged/assessment/fired") == "outage");
-            ensure!(failed_back.is_some(), "no outage: {history:#?}");
-            ensure!(moved.len() >= 5, "too few moves: {moved:#?}");
-            let simulated = simulate(stack.policy_path(), &recording)?;
-            ensure!(
-                moved == simulated,
-                "{moved:#?}\nbut simulated {simulated:#?}"
-            );
-            println!("{} moves, the same in the simulation", moved.len());
-            Ok(())
-        })
-        .await
-    }
+        let history = transitions(stack).await?;
+        let moved = history
+            .iter()
+            .filter_map(|entry| entry.pointer("/detail/transition"));
+        let moved: Vec<Value> = moved.cloned().collect();
+        let failed_back = history
+            .iter()
+            .find(|entry| text(entry, "/detail/event/judged/assessment/fired") == "outage");
+        ensure!(failed_back.is_some(), "no outage: {history:#?}");
+        ensure!(moved.len() >= 5, "too few moves: {moved:#?}");
+        let simulated = simulate(stack.policy_path(), &recording)?;
+        ensure!(
+            moved == simulated,
+            "{moved:#?}\nbut simulated {simulated:#?}"
+        );
+        println!("{} moves, the same in the simulation", moved.len());
+        Ok(())
+    })
+    .await
 }

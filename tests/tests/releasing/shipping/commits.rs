@@ -137,16 +137,22 @@ const fn status(status: StatusCode) -> Reply {
     }
 }
 
+#[tokio::test]
+async fn write_that_answers_204_is_a_remark() -> Result<()> {
+    let commit = Commit::new("DELETE", "/shop/items/7", status(StatusCode::NO_CONTENT));
+    commit
+        .is_promoted_with("DELETE /shop/items/* answered 204 instead of a body")
+        .await
+}
+
+#[tokio::test]
+async fn renamed_page_has_a_rerun() -> Result<()> {
+    let commit = Commit::new("GET", "/shop/help", status(StatusCode::MOVED_PERMANENTLY));
+    commit.needs("GET /shop/help 3xx'").await
+}
+
 mod long {
     use super::*;
-
-    #[tokio::test]
-    async fn write_that_answers_204_is_a_remark() -> Result<()> {
-        let commit = Commit::new("DELETE", "/shop/items/7", status(StatusCode::NO_CONTENT));
-        commit
-            .is_promoted_with("DELETE /shop/items/* answered 204 instead of a body")
-            .await
-    }
 
     #[tokio::test]
     async fn slightly_slower_endpoint_is_a_remark() -> Result<()> {
@@ -163,12 +169,6 @@ mod long {
         }
         .needs("GET /shop/feed/#")
         .await
-    }
-
-    #[tokio::test]
-    async fn renamed_page_has_a_rerun() -> Result<()> {
-        let commit = Commit::new("GET", "/shop/help", status(StatusCode::MOVED_PERMANENTLY));
-        commit.needs("GET /shop/help 3xx'").await
     }
 
     #[tokio::test]

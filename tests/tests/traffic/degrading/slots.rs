@@ -82,37 +82,32 @@ fn has_pin(page: &Answer) -> bool {
     page.header("set-cookie").is_some()
 }
 
-mod long {
-    use super::*;
-
-    #[tokio::test(flavor = "multi_thread")]
-    async fn moved_requests_stay_out_of_releases() -> Result<()> {
-        let service = ServiceSettings::new("shop")
-            .with_degrade_to()
-            .with("rollout: { weight: 50, within: 14s, watch: 3s }")
-            .with("degrade: { rescue: { not_found: true }, sustained: { latency: 20s } }")
-            .with("degrade: { evidence: { judge: 1s } }");
-        GatewaySettings::new([service])
-            .run(async |gateway| {
-                let story = Story::of(gateway, "shop")?;
-                story.service.canary.set_missing(OLD_PATH);
-                let [_own, clients] = story.begin(story.by_path()).await?;
-                let _more = story.clients(story.service.get("/cart"));
-                story.service.v2.set_faults(outage());
-                are_served_by(&clients, "home").await?;
-                let moved = Instant::now();
-                for build in ["a", "b"] {
-                    release(story, &clients, build).await?;
-                }
-                let v2 = story.version("v2", |_| true).await?;
-                let is_unbroken = matches!(v2.takeovers[..], [period] if period.ended.is_none());
-                ensure!(is_unbroken, "{v2:#?}");
-                let exchanges = clients.since(moved);
-                let lost =
-                    Vec::from_iter(exchanges.iter().filter(|it| !it.is_ok && !it.is_from("v2")));
-                ensure!(lost.is_empty(), "{lost:?}");
-                Ok(())
-            })
-            .await
-    }
+#[tokio::test(flavor = "multi_thread")]
+async fn moved_requests_stay_out_of_releases() -> Result<()> {
+    let service = ServiceSettings::new("shop")
+        .with_degrade_to()
+        .with("rollout: { weight: 50, within: 14s, watch: 3s }")
+        .with("degrade: { rescue: { not_found: true }, sustained: { latency: 20s } }")
+        .with("degrade: { evidence: { judge: 1s } }");
+    GatewaySettings::new([service])
+        .run(async |gateway| {
+            let story = Story::of(gateway, "shop")?;
+            story.service.canary.set_missing(OLD_PATH);
+            let [_own, clients] = story.begin(story.by_path()).await?;
+            let _more = story.clients(story.service.get("/cart"));
+            story.service.v2.set_faults(outage());
+            are_served_by(&clients, "home").await?;
+            let moved = Instant::now();
+            for build in ["a", "b"] {
+                release(story, &clients, build).await?;
+            }
+            let v2 = story.version("v2", |_| true).await?;
+            let is_unbroken = matches!(v2.takeovers[..], [period] if period.ended.is_none());
+            ensure!(is_unbroken, "{v2:#?}");
+            let exchanges = clients.since(moved);
+            let lost = Vec::from_iter(exchanges.iter().filter(|it| !it.is_ok && !it.is_from("v2")));
+            ensure!(lost.is_empty(), "{lost:?}");
+            Ok(())
+        })
+        .await
 }
