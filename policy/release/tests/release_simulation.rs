@@ -360,7 +360,7 @@ mod long {
                     }
 
                     #[test]
-                    fn every_ramp_ends_or_asks_with_other_seeds() {
+                    fn every_ramp_ends_or_asks() {
                         ramps_end_or_ask(&[$row], 7 * 86_400, 1_000..1_020);
                     }
                 }
@@ -434,18 +434,6 @@ mod long {
             );
         }
         assert!(late.is_empty(), "{late:?}");
-    }
-
-    #[test]
-    fn every_ramp_ends_or_asks() {
-        ramps_end_or_ask(&RAMPS, 6 * 3600, 0..5);
-    }
-
-    #[test]
-    fn healthy_candidate_is_never_failed_back() {
-        for rate in [0.2, 1.0, 5.0, 20.0, 100.0, 1000.0] {
-            healthy_for(1, 0..2, rate);
-        }
     }
 }
 

@@ -102,11 +102,6 @@ mod long {
 
     #[tokio::test(flavor = "multi_thread")]
     async fn twins_move_no_request_of_many_tables() -> Result<()> {
-        adopt_all(1..40, Form::Twins).await
-    }
-
-    #[tokio::test(flavor = "multi_thread")]
-    async fn twins_move_no_request() -> Result<()> {
-        adopt_all(0..1, Form::Twins).await
+        adopt_all(0..40, Form::Twins).await
     }
 }
