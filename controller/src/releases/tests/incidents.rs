@@ -24,11 +24,20 @@ mod world;
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use guarantees::Verdict;
+use guarantees::{Guarantee, Verdict};
 
-/// Plays these seeds, prints each violation and a summary, and returns the seeds with a violation.
-fn sweep(seeds: Range<u64>) -> Vec<u64> {
+/// What a range of seeds has shown.
+struct Sweep {
+    /// The seeds with a violation.
+    failed: Vec<u64>,
+    /// The guarantees whose situation arose in no seed.
+    untested: Vec<Guarantee>,
+}
+
+/// Plays these seeds, and prints each violation and a summary.
+fn sweep(seeds: impl Iterator<Item = u64> + Clone) -> Sweep {
     let (mut summary, mut failed) = (BTreeMap::<String, u64>::new(), Vec::new());
+    let mut untested = Vec::from(Guarantee::ALL);
     for seed in seeds.clone() {
         let scenario = generator::draw(seed);
         let trace = world::play(&scenario);
@@ -36,6 +45,9 @@ fn sweep(seeds: Range<u64>) -> Vec<u64> {
             if let Verdict::Broken(how) = &verdict {
                 println!("seed {seed} breaks {guarantee:?}: {how}");
                 failed.push(seed);
+            }
+            if verdict != Verdict::Untested {
+                untested.retain(|it| *it != guarantee);
             }
             let line = format!("{guarantee:?}: {}", verdict.name());
             *summary.entry(line).or_default() += 1;
@@ -48,12 +60,15 @@ fn sweep(seeds: Range<u64>) -> Vec<u64> {
         println!("{seeds:>6} {line}");
     }
     failed.dedup();
-    failed
+    Sweep { failed, untested }
 }
 
 #[test]
 fn first_seeds_keep_the_guarantees() {
-    assert_eq!(sweep(0..8), [0; 0]);
+    // Few seeds have a wrong move. This is the first.
+    let sweep = sweep((0..8).chain([9]));
+    assert_eq!(sweep.failed, [0; 0]);
+    assert_eq!(sweep.untested, [], "add a seed that tests each of these");
 }
 
 #[test]
@@ -89,7 +104,7 @@ mod long {
     /// `docs/limits.md` names the incidents in which a guarantee cannot be kept.
     #[test]
     fn drawn_incidents_keep_the_guarantees() {
-        let failed = sweep(seeds());
+        let failed = sweep(seeds()).failed;
         assert!(failed.len() * 100 < seeds().count(), "{failed:?}");
     }
 }

@@ -33,13 +33,7 @@ struct Check<'a> {
 }
 
 pub(super) fn check(scenario: &Scenario, trace: &Trace) -> [(Guarantee, Verdict); 4] {
-    let guarantees = [
-        Guarantee::WayBackIsKept,
-        Guarantee::NobodyIsStranded,
-        Guarantee::WrongMoveIsCheap,
-        Guarantee::ExitCodeIsTrue,
-    ];
-    guarantees.map(|guarantee| {
+    Guarantee::ALL.map(|guarantee| {
         let services = scenario.services.iter().zip(&trace.services);
         let checks = services.map(|(service, trace)| Check {
             scenario,
@@ -55,6 +49,15 @@ pub(super) fn check(scenario: &Scenario, trace: &Trace) -> [(Guarantee, Verdict)
 
 fn worst(verdicts: impl IntoIterator<Item = Verdict>) -> Verdict {
     verdicts.into_iter().max().unwrap_or(Verdict::Untested)
+}
+
+impl Guarantee {
+    pub(super) const ALL: [Self; 4] = [
+        Self::WayBackIsKept,
+        Self::NobodyIsStranded,
+        Self::WrongMoveIsCheap,
+        Self::ExitCodeIsTrue,
+    ];
 }
 
 impl Verdict {
