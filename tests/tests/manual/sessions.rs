@@ -84,7 +84,7 @@ const DEGRADING: &[Step] = &[
     Page("recipes.md#A second API version"),
     Shell(
         "sed -i 's/# degrade_to/degrade_to/' policy.yaml
-curl -s --rate 20/s '127.0.0.1:8080/api/v2/cart?[1-100000]' > /dev/null &",
+while sleep 0.25; do curl -s '127.0.0.1:8080/api/v2/cart?[1-5]' || true; done > /dev/null &",
     ),
     Await("ombre status | grep 'v2  *serving'"),
     Shell("kill %?v2.log"),
@@ -122,7 +122,7 @@ envoy -c ombre-envoy.yaml > envoy.log 2>&1 &"#,
     Await("ombre doctor --envoy-admin http://127.0.0.1:9901"),
     Shell(
         r#"
-fails() { code=0; ombre release checkout --build $1 --timeout 3m -- ./deploy || code=$?; [ $code = 2 ]; }
+fails() { code=0; ombre release checkout --build $1 -- ./deploy || code=$?; [ $code = 2 ]; }
 curl -sN --rate 100/s '127.0.0.1:8080/orders/[1-100000]' > traffic.txt &
 fails r2
 [ $(grep -c r2 traffic.txt) = 0 ]
@@ -275,17 +275,17 @@ async fn task_pages_show_what_commands_print() -> Result<()> {
 }
 
 #[tokio::test]
-async fn recipes_route_by_version_color_and_user() -> Result<()> {
+async fn readme_routes_by_version_color_and_user() -> Result<()> {
     follow(ROUTING).await
+}
+
+#[tokio::test]
+async fn readme_moves_the_users_of_a_crashed_v2() -> Result<()> {
+    follow(DEGRADING).await
 }
 
 mod long {
     use super::*;
-
-    #[tokio::test]
-    async fn home_answers_for_a_crashed_v2() -> Result<()> {
-        follow(DEGRADING).await
-    }
 
     #[tokio::test]
     async fn pipeline_ships_a_build_with_the_policy_of_init() -> Result<()> {
