@@ -1,8 +1,8 @@
-# All commands of the project. Each target installs what it needs. Most of the work is in scripts.
+# All commands of the project. Each target checks what it needs before it compiles. Most of the work is in scripts.
 SHELL := bash
 .SHELLFLAGS := -euo pipefail -c
 .DEFAULT_GOAL := help
-.PHONY: help run test test-ci test-unit test-all test-envoys test-kubernetes soak check bench bench-quick build install release console wasm module envoy clean
+.PHONY: help run test test-ci test-unit test-long test-all test-envoys test-kubernetes soak check bench bench-quick build install release console wasm module envoy clean
 
 help: ## list these targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-15s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -11,8 +11,7 @@ run: ## build everything and start the demo: a service with two slots and two AP
 	@echo '[1/2] building the controller, the demo and the filter, and finding Envoy'
 	@.ci/tools
 	@envoy/find-envoy >/dev/null
-	@cargo build --locked --profile demo -p ombre-controller -p ombre-tests --no-default-features --bin ombre --bin ombre-demo
-	@target/demo/ombre filter target/ombre.wasm
+	@.ci/build demo -p ombre-controller -p ombre-tests --no-default-features --bin ombre --bin ombre-demo
 	@$(if $(filter-out 0,$(NATIVE)),module/build)
 	@echo '[2/2] starting'
 	@export OMBRE_BIN=$(CURDIR)/target/demo/ombre OMBRE_WASM=$(CURDIR)/target/ombre.wasm ENVOY_PATH="$$(envoy/find-envoy 2>/dev/null)"; exec target/demo/ombre-demo
@@ -20,11 +19,16 @@ run: ## build everything and start the demo: a service with two slots and two AP
 test: ## run the quick tests: unit, property, releases on a real Envoy, compatibility, a look at the console
 	@.ci/test quick
 
+# The other tests need the whole debug build, which then serves the quick ones too.
+test-ci: export OMBRE_TEST_BUILD := full
 test-ci: test ## run the tests that the CI runs: also simulations, the module, Kubernetes and real applications
 	@.ci/test rest
 
 test-unit: ## run the tests beside the code, which need only cargo
 	@PROPTEST_RNG_SEED=20261217 PROPTEST_CASES=64 cargo test --quiet --locked --workspace --lib -- --test-threads=4 --skip=long:: --skip=postgres
+
+test-long: ## run the long tests with wasm (SHARD=2/8: the second of eight parts)
+	@.ci/test long $(SHARD)
 
 test-all: ## run every test: also the long ones, wasm in Node, and routing on every supported Envoy
 	@.ci/test all

@@ -1,15 +1,36 @@
 //! The end-to-end tests, in one program so that the harness is linked once.
+//!
+//! `make test` builds it without the feature `full`, which leaves only the modules that it runs.
 
 mod compat;
-mod experiments;
-mod harness;
-mod installing;
-mod kubernetes;
 mod manual;
+
+#[cfg(not(feature = "full"))]
+mod traffic {
+    mod conformance;
+}
+
+#[cfg(feature = "full")]
+mod experiments;
+#[cfg(feature = "full")]
+mod harness;
+#[cfg(feature = "full")]
+mod installing;
+#[cfg(feature = "full")]
+mod kubernetes;
+#[cfg(feature = "full")]
 mod meshes;
+#[cfg(feature = "full")]
 mod older_setups;
+#[cfg(feature = "full")]
 mod operating;
+#[cfg(feature = "full")]
 mod releasing;
+#[cfg(feature = "full")]
+mod schema;
+#[cfg(feature = "full")]
 mod slack;
+#[cfg(feature = "full")]
 mod traffic;
+#[cfg(feature = "full")]
 mod xds;

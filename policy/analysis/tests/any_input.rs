@@ -50,12 +50,15 @@ fn action() -> impl Strategy<Value = Action> {
     (index(), time(), number()).prop_map(|(goal, at_ms, value)| Action { goal, at_ms, value })
 }
 
-fn cell() -> impl Strategy<Value = Cell> {
-    (number(), number(), number()).prop_map(|(requests, failed, slow)| Cell {
-        requests,
-        failed,
-        slow,
-    })
+/// Boxed, because the value trees of 32 cells overflow the stack of an unoptimized build.
+fn cell() -> BoxedStrategy<Cell> {
+    (number(), number(), number())
+        .prop_map(|(requests, failed, slow)| Cell {
+            requests,
+            failed,
+            slow,
+        })
+        .boxed()
 }
 
 proptest! {
