@@ -22,6 +22,7 @@ export default defineConfig({
     { name: "quick", testIgnore: "long/**", grep: /@quick/, timeout: 180_000 },
     { name: "rest", testIgnore: "long/**", grepInvert: /@quick/, timeout: 180_000, workers: 1 },
     { name: "default", testIgnore: "long/**", timeout: 180_000, workers: 1 },
+    { name: "long", testMatch: "long/*.spec.ts", timeout: 900_000 },
     { name: "all", timeout: 900_000 },
   ],
 });

@@ -18,8 +18,7 @@ python_packages() {
 }
 
 node_packages() {
-    command -v npm >/dev/null || apt_install npm
-    node -e 'process.exit(+!process.features.require_module)' || fail 'the applications need Node.js 20.19, 22.12 or later'
+    use_node
     [ ! tests/apps/node_modules/.package-lock.json -nt tests/apps/package-lock.json ] || return 0
     say 'installing tests/apps/package-lock.json (npm, once)'
     npm ci --prefix tests/apps --ignore-scripts --no-audit --no-fund --loglevel error >&2

@@ -9,3 +9,4 @@ mod init;
 mod installed;
 mod module;
 mod oci_image;
+mod tools;
