@@ -10,6 +10,7 @@ use ombre_tests::binaries;
 use ombre_tests::client::Ask;
 use ombre_tests::poll::{SOON, eventually};
 use ombre_tests::stack::Stack;
+use rustix::thread::{CapabilitySet, remove_capability_from_bounding_set};
 use serde_json::json;
 
 const GOOD: &str = r#"apiVersion: ombre/v1
@@ -235,11 +236,14 @@ async fn file_without_policy_is_reported_and_changes_nothing() -> Result<()> {
         mend(stack).await?;
 
         if rustix::process::geteuid().is_root() {
-            println!("no read permission: root reads every file, so there is nothing to test");
-            return Ok(());
+            // Root reads every file. Without these capabilities, the programs that this thread starts do not.
+            remove_capability_from_bounding_set(CapabilitySet::DAC_OVERRIDE)?;
+            remove_capability_from_bounding_set(CapabilitySet::DAC_READ_SEARCH)?;
+            stack.controller.restart()?;
+            stack.controller.healthy().await?;
         }
         fs::set_permissions(&path, Permissions::from_mode(0o000))?;
-        reported(stack, "no read permission", None, &[]).await?;
+        reported(stack, "no read permission", None, &["denied"]).await?;
         fs::remove_file(&path)?;
         mend(stack).await
     })
