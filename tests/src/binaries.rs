@@ -30,6 +30,14 @@ pub fn ombre() -> Result<PathBuf> {
         .context("the program `ombre` is not built: run `make test`, or set OMBRE_BIN")
 }
 
+/// The program of the last release: what `tests/find-previous` prints, which checks `OMBRE_RELEASE_BIN`.
+///
+/// # Errors
+/// When the checkout has no history to build it from.
+pub fn previous_release() -> Result<PathBuf> {
+    found_by("tests/find-previous", "OMBRE_RELEASE_BIN")
+}
+
 /// The filter: `OMBRE_WASM`, else `target/ombre.wasm`.
 ///
 /// # Errors

@@ -1,23 +1,33 @@
-//! Jobs between this build and the last release, whose program `OMBRE_RELEASE_BIN` names. Without it, that is this
-//! build too.
+//! Jobs between this build and the last release, whose program `tests/find-previous` builds.
 
 mod long {
+    use std::fs;
     use std::os::unix::fs::symlink;
-    use std::path::PathBuf;
+    use std::path::{Path, PathBuf};
     use std::process::Command;
-    use std::{env, fs};
 
     use ombre_tests::binaries;
 
     use super::super::home::{deployed, line, with_deploy};
     use super::super::*;
 
-    fn released() -> Option<PathBuf> {
-        env::var_os("OMBRE_RELEASE_BIN").map(PathBuf::from)
+    fn version_of(program: &Path) -> Result<String> {
+        let output = Command::new(program).arg("--version").output()?;
+        Ok(String::from_utf8(output.stdout)?)
+    }
+
+    fn released() -> Result<PathBuf> {
+        let program = binaries::previous_release()?;
+        ensure!(
+            version_of(&program)? != version_of(&binaries::ombre()?)?,
+            "{} is this build, and no earlier release",
+            program.display()
+        );
+        Ok(program)
     }
 
     fn start_released(stack: &Stack, line: &str) -> Result<Child> {
-        Ok(Command::new(released().map_or_else(binaries::ombre, Ok)?)
+        Ok(Command::new(released()?)
             .args(line.split(' '))
             .env(
                 "OMBRE_CONTROLLER",
@@ -39,7 +49,7 @@ mod long {
         ] {
             let dir = tempfile::tempdir()?;
             let program = dir.path().join("ombre");
-            symlink(released().map_or_else(binaries::ombre, Ok)?, &program)?;
+            symlink(released()?, &program)?;
             let policy = quick_policy("home: v1, watch: 1s");
             let held = policy.replace("hold: 500ms", "hold: 5m");
             let setup = quick("home: v1, watch: 1s").program(program.clone());
@@ -85,7 +95,8 @@ mod long {
 
     #[tokio::test]
     async fn released_controller_runs_jobs_and_is_named_for_what_it_lacks() -> Result<()> {
-        let program = released().map_or_else(binaries::ombre, Ok)?;
+        let program = released()?;
+        let lacks_job_stages = version_of(&program)?.contains(" 0.3.0");
         with_deploy(
             quick("home: v1, watch: 1s").program(program),
             async |stack| {
@@ -94,7 +105,7 @@ mod long {
                 run(stack, &line("--build b --urgent"), 0, "stable on v1").await?;
                 run(stack, &line("--undo"), 0, "build a is promoted").await?;
                 deployed(stack, "v2=a v1=a v2=b v1=b v2=a v1=a").await?;
-                if released().is_some() {
+                if lacks_job_stages {
                     run(stack, "release shop --cancel", 1, "cannot cancel a job").await?;
                     run(
                         stack,
@@ -110,8 +121,11 @@ mod long {
                         "checks only one host",
                     )
                     .await?;
-                    deployed(stack, "v2=c v1=c").await?;
+                } else {
+                    run(stack, "release shop --cancel", 1, "no such job to cancel").await?;
+                    run(stack, &line("--build c --ready /up"), 0, "stable on v1").await?;
                 }
+                deployed(stack, "v2=c v1=c").await?;
                 load.stop().await?.check()
             },
         )
