@@ -118,7 +118,7 @@ impl Form {
     }
 }
 
-/// `make test` runs the form that `init` writes, and `make test-all` the older ones too.
+/// `make test` runs the form that `init` writes, and `make test-long` the older ones too.
 macro_rules! in_each_form {
     ($($test:ident),+ $(,)?) => {$(
         mod $test {
