@@ -312,6 +312,10 @@ impl Engine {
             }
             _ => before.after(request, self.release(service), now)?,
         };
+        // Users are home, but only the end of the rival's deployment shows which build they have.
+        if let Some(job) = rival.filter(|_| slots.is_home_early() && *intent == Intent::Lease) {
+            return Err(BuildError::leased(service, &slots.deployed().name, job));
+        }
         let Some(after) = after else { return Ok(None) };
         if let Some(job) = rival {
             return Err(BuildError::leased(service, &slots.spare.name, job));
