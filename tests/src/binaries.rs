@@ -27,7 +27,7 @@ pub fn ombre() -> Result<PathBuf> {
     beside
         .chain([built])
         .find(|path| path.is_file())
-        .context("the program `ombre` is not built: run `make test`, or set OMBRE_BIN")
+        .context("the program `ombre` is not built: run `.ci/build-debug`, or set OMBRE_BIN")
 }
 
 /// The program of the last release: what `tests/find-previous` prints, which checks `OMBRE_RELEASE_BIN`.

@@ -76,7 +76,7 @@ pub fn mend() -> Result<()> {
 
 fn run(program: &str, arguments: &[&str]) -> Result<()> {
     let output = Command::new(program).args(arguments).output();
-    let output = output.with_context(|| format!("`{program}` is missing: run `make test`"))?;
+    let output = output.with_context(|| format!("`{program}` is missing: run `make test-ci`"))?;
     let errors = String::from_utf8_lossy(&output.stderr);
     ensure!(output.status.success(), "{program} {arguments:?}: {errors}");
     Ok(())
