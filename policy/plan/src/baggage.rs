@@ -7,6 +7,11 @@ use crate::path::Decoded;
 const MAX_MEMBERS: usize = 64;
 /// The longest list in bytes, commas included.
 const MAX_BYTES: usize = 8192;
+/// A context makes no list longer than this. Servers such as Gunicorn refuse a header line of about 8 KiB.
+const MAX_GROWN_BYTES: usize = MAX_BYTES - 64;
+
+/// A key that ombre owns, with its value. Without a value, the member is only removed.
+pub(crate) type OwnMember<'a> = (&'a [u8], Option<&'a [u8]>);
 
 /// The value of the first member with this key, still percent-encoded, without its properties.
 #[must_use]
@@ -36,22 +41,50 @@ pub fn merge<'a>(
     value: &[u8],
     out: &mut Vec<u8>,
 ) {
+    merge_all(existing, &[(key, Some(value))], MAX_BYTES, out);
+}
+
+/// [`merge`] for several members, within `max_bytes`. Returns whether any of the others did not fit.
+pub(crate) fn merge_all<'a>(
+    existing: impl Iterator<Item = &'a [u8]>,
+    own: &[OwnMember<'_>],
+    max_bytes: usize,
+    out: &mut Vec<u8>,
+) -> bool {
     out.clear();
-    out.extend_from_slice(key);
-    out.push(b'=');
-    out.extend_from_slice(value);
-    let mut count = 1;
+    let mut count = 0;
+    for (key, value) in own {
+        if let Some(value) = value {
+            append(out, &[key, b"=", value]);
+            count += 1;
+        }
+    }
     for member in existing.flat_map(members) {
-        if is_spelling_of(member, key) {
+        if own.iter().any(|(key, _)| is_spelling_of(member, key)) {
             continue;
         }
         // Not only this member is dropped but all after it, so that the list has no gaps.
-        if count == MAX_MEMBERS || out.len() + 1 + member.len() > MAX_BYTES {
-            break;
+        if count == MAX_MEMBERS || out.len() + 1 + member.len() > max_bytes {
+            return true;
         }
-        out.push(b',');
-        out.extend_from_slice(member);
+        append(out, &[member]);
         count += 1;
+    }
+    false
+}
+
+/// The longest list that a server will accept if it accepts these headers.
+pub(crate) fn safe_length<'a>(existing: impl Iterator<Item = &'a [u8]>) -> usize {
+    let longest = existing.map(<[u8]>::len).max().unwrap_or_default();
+    longest.clamp(MAX_GROWN_BYTES, MAX_BYTES)
+}
+
+fn append(list: &mut Vec<u8>, member: &[&[u8]]) {
+    if !list.is_empty() {
+        list.push(b',');
+    }
+    for piece in member {
+        list.extend_from_slice(piece);
     }
 }
 

@@ -2,13 +2,16 @@
 //! health. `docs/policy.md`, "What happens to a request", describes the same steps.
 
 mod admission;
+mod chain;
 mod cohort;
 mod color;
 mod disabled;
 mod diversion;
+mod downstream;
 mod evaluation;
 mod ranking;
 mod sampling;
+mod split;
 mod takeover;
 mod unit;
 mod visit;
@@ -17,8 +20,10 @@ mod wish;
 use std::cell::OnceCell;
 use std::sync::Arc;
 
-use crate::decisions::ServiceDecision;
+use crate::chain::context::Context;
+use crate::decisions::{DecisionTable, ServiceDecision};
 use crate::headers::{HeaderMap, Single};
+use crate::measuring::MintedCookie;
 use crate::monitoring::UsedQuotas;
 use crate::path::{self, Segments};
 use crate::plan::{Binding, Plan, RoutePlan, ServicePlan};
@@ -29,7 +34,8 @@ use crate::snapshot::PlanSnapshot;
 use crate::switches::Switches;
 use crate::targeting::{Admission, Client, EVERYONE, KnownClient, Versions};
 use crate::verdict::{
-    Choice, MINTED_LENGTH, OpenPage, Reason, Refusal, RefusalReason, ResolvedUnit, Routed, Verdict,
+    Choice, Hop, MINTED_LENGTH, OpenPage, Reason, Refusal, RefusalReason, ResolvedUnit, Routed,
+    Verdict,
 };
 use crate::vocabulary::{Writes, is_unsafe_method};
 use admission::Admitter;
@@ -40,8 +46,15 @@ use ranking::Offers;
 #[derive(Debug, Default)]
 pub struct Scratch {
     path: Vec<u8>,
-    value: Vec<u8>,
     route_name: Vec<u8>,
+    choice: ChoiceScratch,
+}
+
+/// The buffers for a request whose route is known.
+#[derive(Debug, Default)]
+struct ChoiceScratch {
+    value: Vec<u8>,
+    context: Context,
     cohorts: Cohorts,
     admitter: Admitter,
     quotas: UsedQuotas,
@@ -69,8 +82,7 @@ impl PlanSnapshot {
         scratch: &'a mut Scratch,
         entropy: impl Fn() -> [u8; 16],
     ) -> Verdict<'a> {
-        let (switches, buffer) = (&self.switches, &mut scratch.value);
-        let (admitter, cohorts) = (&mut scratch.admitter, &mut scratch.cohorts);
+        let buffer = &mut scratch.choice.value;
         let plan = self.plan.as_deref();
         let binding = plan.and_then(|plan| plan.binding(client.cluster()));
         if binding.is_none() && self.passes(client.cluster()) {
@@ -107,6 +119,45 @@ impl PlanSnapshot {
         if number.is_some_and(|number| decision.disables(number)) {
             return Verdict::Refuse(refusal(RefusalReason::DisabledRoute, 404, Some(service)));
         }
+        let matched = Matched {
+            plan,
+            service,
+            route,
+            route_name,
+            segments: &segments,
+            is_bound: binding.is_some_and(|binding| binding.rest.service == route.service),
+        };
+        self.decide_matched(matched, request, client, &mut scratch.choice, entropy)
+    }
+
+    #[inline(always)] // Its arguments are large, and the filter calls it from one place.
+    fn decide_matched<'a>(
+        &'a self,
+        matched: Matched<'a, '_>,
+        mut request: RequestView<'a>,
+        client: &dyn Client,
+        scratch: &'a mut ChoiceScratch,
+        entropy: impl Fn() -> [u8; 16],
+    ) -> Verdict<'a> {
+        let Matched {
+            plan,
+            service,
+            route,
+            route_name,
+            segments,
+            is_bound,
+        } = matched;
+        let ChoiceScratch {
+            value: buffer,
+            context,
+            cohorts,
+            admitter,
+            quotas,
+        } = scratch;
+        let switches = &self.switches;
+        let hop = plan
+            .chain(route.service)
+            .map(|chain| self.enter_chain(plan, chain, &mut request, context, client));
         let admission = match &service.extension.targeting {
             None => &EVERYONE,
             Some(targeting) => admitter.admit(service, targeting, &request, (client, None)),
@@ -114,19 +165,21 @@ impl PlanSnapshot {
         let chooser = Chooser {
             admission,
             request: &request,
-            segments: &segments,
+            segments,
             plan,
             route,
             route_name,
             service,
-            decision,
+            decision: self.decisions.service(route.service),
+            decisions: &self.decisions,
+            hop,
             switches,
-            smoke: plan.smoke_route(route.service, headers, client),
+            smoke: plan.smoke_route(route.service, request.headers, client),
             entropy,
             minted: OnceCell::new(),
             rollout: OnceCell::new(),
         };
-        match chooser.choose(cohorts, &mut scratch.quotas) {
+        match chooser.choose(cohorts, quotas) {
             Ok(choice) => Verdict::Route(Routed {
                 plan,
                 switches,
@@ -135,7 +188,7 @@ impl PlanSnapshot {
                 visits: &cohorts.visits,
                 route,
                 route_name,
-                is_bound: binding.is_some_and(|binding| binding.rest.service == route.service),
+                is_bound,
                 service,
                 choice,
                 passage: None,
@@ -144,6 +197,16 @@ impl PlanSnapshot {
             Err(refusal) => Verdict::Refuse(refusal),
         }
     }
+}
+
+/// The route that a request has matched.
+struct Matched<'a, 's> {
+    plan: &'a Plan,
+    service: &'a ServicePlan,
+    route: &'a RoutePlan,
+    route_name: &'a str,
+    segments: &'s Segments<'a>,
+    is_bound: bool,
 }
 
 /// The routes that a request can match.
@@ -174,6 +237,9 @@ struct Chooser<'a, 's, E> {
     route_name: &'s str,
     service: &'a ServicePlan,
     decision: &'s ServiceDecision,
+    /// Those of all services, for the ones behind this one.
+    decisions: &'s DecisionTable,
+    hop: Option<Hop<'a>>,
     switches: &'a Switches,
     admission: &'a Admission,
     smoke: Option<&'a Arc<SmokeRoute>>,
@@ -191,7 +257,7 @@ impl<'a, E: Fn() -> [u8; 16]> Chooser<'a, '_, E> {
         cohorts: &mut Cohorts,
         quotas: &mut UsedQuotas,
     ) -> Result<Choice<'a>, Refusal<'a>> {
-        let color = self.color();
+        let mut color = self.color();
         let stage = self.stage();
         let verified = match self.smoke {
             Some(smoke) => Some(smoke.version),
@@ -202,6 +268,9 @@ impl<'a, E: Fn() -> [u8; 16]> Chooser<'a, '_, E> {
             None => self.version_request(),
         };
         let mut bucketed = self.bucket(stage, cohorts);
+        let hop = self
+            .hop
+            .map(|hop| self.prepare_calls(hop, &mut color, &mut bucketed, cohorts));
         let is_unserved = request.is_some_and(|it| self.is_left_to_builds(it));
         let offers = Offers {
             request: if is_unserved { None } else { request },
@@ -272,9 +341,13 @@ impl<'a, E: Fn() -> [u8; 16]> Chooser<'a, '_, E> {
             unit: bucketed.unit,
             rollout: rollout.map(|rollout| rollout.slot),
             fingerprint,
-            is_minted: matches!(counted, ResolvedUnit::Minted(_)),
+            is_minted: matches!(
+                counted,
+                ResolvedUnit::Minted(_) | ResolvedUnit::Context(_, Some(MintedCookie::New))
+            ),
+            hop,
             is_unserved,
-            is_split: self.is_split(),
+            is_split: self.split().is_active(),
             page,
             allowed: self
                 .passage(version, degraded.is_none().then_some(reason), request)

@@ -5,6 +5,7 @@
 pub mod accept;
 pub mod active;
 pub mod baggage;
+pub mod chain;
 pub mod claims;
 mod classify;
 pub mod color;

@@ -44,7 +44,7 @@ pub(crate) struct Visit {
 }
 
 /// The age of a unit that is ombre's own cookie.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum MintedCookie {
     New,
     Returned,
@@ -151,6 +151,11 @@ impl UnitKey {
     pub const fn new(random: [u8; 16]) -> Self {
         let number = u128::from_le_bytes(random);
         Self([number as u64, (number >> 64) as u64])
+    }
+
+    pub(crate) const fn to_bytes(self) -> [u8; 16] {
+        let [low, high] = self.0;
+        ((high as u128) << 64 | low as u128).to_le_bytes()
     }
 
     /// An independent key for this name.

@@ -5,6 +5,7 @@
 //! its busiest and most failing units by hash, so that the analysis can exclude one bot.
 
 mod batch;
+mod context_counts;
 mod cors;
 mod counted;
 mod counting;
@@ -31,6 +32,7 @@ mod traffic;
 mod users;
 
 pub use batch::Batch;
+pub use context_counts::ContextCounts;
 pub use counted::{CountedRequest, diverted_to, elsewhere_of};
 pub(crate) use counted::{HealthSample, RequestDetails};
 pub(crate) use counting::CountingPlan;

@@ -21,7 +21,7 @@ pub(crate) struct PinPlan {
 }
 
 /// The value of the cookie.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Pin {
     pub(crate) tag: u32,
     pub(crate) slot: Option<u32>,
@@ -29,6 +29,14 @@ pub(crate) struct Pin {
     step: Option<(u32, u32)>,
     /// The [`color_tag`] of the color in the page's URL.
     pub(crate) color: Option<u32>,
+}
+
+/// A pin on its way along a call chain.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct CarriedPin {
+    /// A hash of the cookie's name, which the members of a release group share.
+    cookie: u32,
+    pin: Pin,
 }
 
 impl Pin {
@@ -65,8 +73,19 @@ impl PinPlan {
         self.tags.contains(&pin.tag)
     }
 
+    pub(crate) fn carry(&self, pin: Pin) -> CarriedPin {
+        CarriedPin {
+            cookie: build_tag(Some(&self.cookie)),
+            pin,
+        }
+    }
+
     /// Reads `TAG`, `TAG.SLOT`, `TAG..CANDIDATE.SHARE` or `TAG....COLOR`.
     pub(crate) fn read(&self, request: &RequestView<'_>) -> Option<Pin> {
+        if let Some(context) = request.context {
+            let carried = context.facts.pin?;
+            return (carried == self.carry(carried.pin)).then_some(carried.pin);
+        }
         request.cookie(&self.cookie, |value| {
             let mut numbers = str::from_utf8(value)
                 .ok()?

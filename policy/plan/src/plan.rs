@@ -13,11 +13,12 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use crate::chain::ChainPlan;
 use crate::headers::{HeaderMap, Single};
 use crate::measuring::MeasuringPlan;
 use crate::monitoring::{MonitoredService, MonitoringPlan};
 use crate::outcomes::CountingPlan;
-use crate::pins::PinPlan;
+use crate::pins::{Pin, PinPlan};
 use crate::probe::Probe;
 use crate::request::{Field, RequestView};
 use crate::roles::RolePlan;
@@ -75,6 +76,9 @@ pub struct Plan {
     /// Each with the number of its service.
     #[serde(skip)]
     smoke_routes: Vec<(u32, Arc<SmokeRoute>)>,
+    /// In the order of the services, up to the last one in a chain.
+    #[serde(skip)]
+    chains: Vec<Option<ChainPlan>>,
     #[serde(skip)]
     slot_note: String,
 }
@@ -131,10 +135,27 @@ impl Plan {
         self.pins.get(service as usize)?.as_ref()
     }
 
-    pub(crate) fn earlier_pins(&self, service: u32) -> &[PinPlan] {
-        self.earlier_pins
+    /// The pin of the page that sends a request, if its build still runs.
+    pub(crate) fn page_pin(
+        &self,
+        service: u32,
+        request: &RequestView<'_>,
+    ) -> Option<(&PinPlan, Pin)> {
+        let earlier = self
+            .earlier_pins
             .get(service as usize)
-            .map_or(&[], Vec::as_slice)
+            .into_iter()
+            .flatten();
+        std::iter::once(self.pins(service)?)
+            .chain(earlier)
+            .find_map(|pins| {
+                let pin = pins.read(request)?;
+                pins.has(pin).then_some((pins, pin))
+            })
+    }
+
+    pub(crate) fn chain(&self, service: u32) -> Option<&ChainPlan> {
+        self.chains.get(service as usize)?.as_ref()
     }
 
     pub(crate) fn roles(&self, service: u32) -> Option<&RolePlan> {
@@ -256,6 +277,18 @@ impl Plan {
 }
 
 impl RoutePlan {
+    /// Stands for any route of a service.
+    pub(crate) fn any_of(service: u32) -> Self {
+        Self {
+            name: TextSpan {
+                start: 0,
+                length: 0,
+            },
+            service,
+            options: RouteOptions::default(),
+        }
+    }
+
     /// The rewrite of the path when this version serves the request.
     pub(crate) fn rewrite_for(&self, version: u8) -> Option<&[RewritePart]> {
         let rewrites = self.options.rewrites.as_ref()?;

@@ -1,5 +1,6 @@
 //! A request as classification sees it: the headers that matter, found in one pass.
 
+use crate::chain::context::{ClientKind, Context};
 use crate::headers::{HeaderMap, Single};
 use crate::{baggage, cookie, query};
 
@@ -13,6 +14,8 @@ pub(crate) struct RequestView<'a> {
     /// `:path` up to the query.
     pub(crate) path: &'a [u8],
     pub(crate) query: &'a [u8],
+    /// The context that its service has accepted.
+    pub(crate) context: Option<&'a Context>,
     /// The first value of each field; empty when it was not sent.
     first: [&'a [u8]; FIELDS],
     /// A bit for each field that was sent, and for each that was sent more than once.
@@ -70,6 +73,7 @@ impl<'a> RequestView<'a> {
             headers,
             path: b"",
             query: b"",
+            context: None,
             first: [b""; FIELDS],
             sent: 0,
             sent_again: 0,
@@ -92,6 +96,12 @@ impl<'a> RequestView<'a> {
     /// The first value; empty when it was not sent. For headers that Envoy keeps only once.
     pub(crate) fn first(&self, field: Field) -> &'a [u8] {
         self.first.get(field as usize).copied().unwrap_or_default()
+    }
+
+    /// Whether its context says that such a client has caused it.
+    pub(crate) fn is_on_behalf_of(&self, client: ClientKind) -> bool {
+        self.context
+            .is_some_and(|context| context.facts.client == client)
     }
 
     pub(crate) fn authority(&self) -> &'a [u8] {
@@ -149,17 +159,17 @@ impl<'a> RequestView<'a> {
         })
     }
 
-    /// The color in W3C baggage.
-    pub(crate) fn baggage_color(&self) -> Option<&'a [u8]> {
-        self.find(Field::Baggage, |value| baggage::get(value, BAGGAGE_KEY))
+    /// The value of the first baggage member with this key.
+    pub(crate) fn baggage_member(&self, key: &[u8]) -> Option<&'a [u8]> {
+        self.find(Field::Baggage, |value| baggage::get(value, key))
     }
 
-    /// The number of baggage members that could reach the next hop as the color.
-    pub(crate) fn baggage_color_count(&self) -> usize {
+    /// The number of baggage members that could reach the next hop under this key.
+    pub(crate) fn baggage_count(&self, key: &[u8]) -> usize {
         if !self.has(Field::Baggage) {
             return 0;
         }
-        baggage::count_spellings(self.all(Field::Baggage), BAGGAGE_KEY)
+        baggage::count_spellings(self.all(Field::Baggage), key)
     }
 
     fn find<T>(&self, field: Field, read: impl FnMut(&'a [u8]) -> Option<T>) -> Option<T> {

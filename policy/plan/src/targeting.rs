@@ -55,7 +55,7 @@ pub struct AudienceUse {
 /// What follows for the members of an audience.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Effect {
-    /// A rule, with at least one of the two.
+    /// A rule. With neither of the two, it is [`Effect::COLOR`].
     Rule {
         /// The version that they get.
         version: Option<u8>,
@@ -103,6 +103,12 @@ pub struct KnownClient {
 }
 
 impl Effect {
+    /// The rule behind an entry of `assign_colors`. It chooses no version itself.
+    pub const COLOR: Self = Self::Rule {
+        version: None,
+        never: None,
+    };
+
     /// The version that a rule puts its audience on.
     pub const fn version(self) -> Option<u8> {
         match self {

@@ -1,6 +1,7 @@
 //! The result of classification: what happens to a request, and why.
 
 mod caching;
+mod hop;
 mod protecting;
 mod refusal;
 mod write;
@@ -9,8 +10,9 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use crate::chain::context::ClientKind;
 use crate::color::Color;
-use crate::measuring::Visit;
+use crate::measuring::{MintedCookie, Visit};
 use crate::outcomes::{CountedRequest, Fingerprint, RequestDetails};
 use crate::plan::{Cohort, Plan, RoutePlan, ServicePlan, VersionPlan};
 use crate::protection::Passage;
@@ -20,6 +22,7 @@ use crate::switches::Switches;
 use crate::targeting::Admission;
 use crate::version::RequestedVersion;
 use crate::vocabulary::{ColorSource, Detector, SentHeaders};
+pub(crate) use hop::Hop;
 pub use refusal::{Refusal, RefusalReason};
 pub use write::Edit;
 
@@ -110,9 +113,15 @@ pub(crate) struct Choice<'a> {
     pub(crate) rule: Option<u8>,
     /// The most protection that the policy allows.
     pub(crate) allowed: Option<Passage>,
+    /// Set if its service is in a call chain.
+    pub(crate) hop: Option<Hop<'a>>,
 }
 
 impl Choice<'_> {
+    fn is_lane(&self) -> bool {
+        self.hop.is_some_and(|hop| hop.is_lane)
+    }
+
     const fn is_pinned(&self) -> bool {
         matches!(self.page, Some(OpenPage::Pinned(..)))
     }
@@ -149,8 +158,10 @@ pub enum Reason {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct ResolvedColor<'a> {
     pub(crate) color: Color<'a>,
-    /// `None` for the default color.
+    /// `None` for the default color, and for an assigned one.
     pub(crate) source: Option<&'a ColorSource>,
+    /// Whether it comes from `assign_colors`.
+    pub(crate) is_assigned: bool,
     /// How many sources had an invalid color.
     pub(crate) invalid: u32,
 }
@@ -175,6 +186,8 @@ pub(crate) enum ResolvedUnit<'a> {
     Minted([u8; MINTED_LENGTH]),
     Query(&'a str, &'a [u8]),
     Host(&'a [u8]),
+    /// The unit of the service that has issued the request's context.
+    Context(&'a [u8], Option<MintedCookie>),
 }
 
 /// The slot of a unit in the rollout; `None` if it was not needed, or there is no unit. The unit gets the candidate if
@@ -270,6 +283,10 @@ impl<'a> Routed<'a> {
         CountedRequest {
             health: None,
             smoke: None,
+            lane: self
+                .choice
+                .is_lane()
+                .then(|| self.choice.color.color.as_str().into()),
             moved_from: self.choice.moved_from,
             is_group_displaced: self.choice.degraded.is_some()
                 && self.choice.reason == Reason::Experiment,
@@ -290,6 +307,7 @@ impl<'a> Routed<'a> {
                 self.choice.is_minted,
                 unit,
                 self.request.headers,
+                self.request.is_on_behalf_of(ClientKind::Probe),
             ),
         }
     }
@@ -340,6 +358,7 @@ impl ResolvedUnit<'_> {
             Self::Header(_, bytes)
             | Self::Cookie(_, bytes)
             | Self::Query(_, bytes)
+            | Self::Context(bytes, _)
             | Self::Host(bytes) => Some(bytes),
             Self::Minted(bytes) => Some(bytes),
         }

@@ -69,7 +69,9 @@ impl Admitter {
             findings: &mut found.findings,
             value: &mut self.value,
         };
-        (found.kept, found.is_outside_rollout) = (Versions::NONE, false);
+        let carried = request.context.and_then(|context| context.unit());
+        found.kept = carried.map_or(Versions::NONE, |unit| evaluation.excluded_versions(unit));
+        found.is_outside_rollout = false;
         found.outside.clear();
         for used in &targeting.uses {
             let mut is_member = || evaluation.holds(used.condition, 0);
@@ -81,6 +83,10 @@ impl Admitter {
                 Effect::Rollout => found.is_outside_rollout = !is_member(),
                 Effect::Experiment { layer, experiment } if !is_member() => {
                     found.outside.push((layer as usize, experiment as usize));
+                }
+                Effect::COLOR => {
+                    // The assignment reads the finding.
+                    is_member();
                 }
                 Effect::Rule { .. } | Effect::Experiment { .. } => {}
             }
@@ -101,7 +107,24 @@ impl Admitter {
     }
 }
 
-impl Evaluation<'_> {
+impl<'e> Evaluation<'e> {
+    /// The versions that `never` rules keep a context's unit from. A context can be replayed, so it may exclude a
+    /// request from a version, but never admit it.
+    fn excluded_versions(&mut self, unit: &'e [u8]) -> Versions {
+        let own = self.named.replace(unit);
+        let mut excluded = Versions::NONE;
+        for used in &self.targeting.uses {
+            if let Some(version) = used.effect.never()
+                && self.holds(used.condition, 0)
+            {
+                excluded = excluded.with(version);
+            }
+        }
+        self.named = own;
+        self.findings.fill(None);
+        excluded
+    }
+
     fn holds(&mut self, id: ConditionId, depth: usize) -> bool {
         let at = usize::from(id);
         if let Some(Some(known)) = self.findings.get(at) {

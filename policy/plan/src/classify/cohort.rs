@@ -4,16 +4,17 @@
 use std::cell::OnceCell;
 
 use super::Chooser;
+use super::split::Split;
 use super::unit::UnitReader;
 use super::visit::Sender;
+use crate::chain::context::ClientKind;
 use crate::headers::Single;
 use crate::measuring::Visit;
 use crate::outcomes::Fingerprint;
-use crate::plan::{Cohort, RolloutPlan};
+use crate::plan::Cohort;
 use crate::request::Field;
 use crate::share::Share;
 use crate::switches::FeatureSwitch;
-use crate::targeting::{Effect, Versions};
 use crate::verdict::{MINTED_LENGTH, ResolvedUnit, RolloutSlot};
 use crate::vocabulary::{Caching, UnitSource};
 
@@ -66,16 +67,16 @@ impl<'a, E: Fn() -> [u8; 16]> Chooser<'a, '_, E> {
         // A preflight shows a user nothing.
         let is_measured = stage.is_none()
             && !self.plan.measuring.is_empty()
+            && self
+                .request
+                .context
+                .is_none_or(|it| it.facts.client == ClientKind::User)
             && self.request.first(Field::Method) != b"OPTIONS";
         let sender = Sender::new(&self.plan.measuring, self.units(), self.route_name);
         for (number, layer) in self.service.layers.iter().enumerate() {
             let named = stage.and_then(|stage| self.service.named_cohort(number, stage));
             let unit = OnceCell::new();
-            let find_unit = || {
-                let own = Some(&layer.units).filter(|own| !own.is_empty());
-                unit.get_or_init(|| self.find_unit(own.unwrap_or(&self.service.units)))
-                    .bytes()
-            };
+            let find_unit = || unit.get_or_init(|| self.layer_unit(&layer.units)).bytes();
             let found = named.or_else(|| {
                 self.service
                     .admitted_cohort(number, self.admission, find_unit)
@@ -100,15 +101,15 @@ impl<'a, E: Fn() -> [u8; 16]> Chooser<'a, '_, E> {
 
     /// What the release says. A share of nothing or everything needs no unit.
     pub(super) fn rollout(&self) -> Option<&Rollout<'a>> {
-        let plan = self.running_rollout();
+        let plan = self.split().rollout();
         let plan = plan.filter(|_| !self.admission.is_outside_rollout)?;
         Some(self.rollout.get_or_init(|| {
-            let share = self.share(plan);
+            let share = self.split().share(plan);
             let below = share.slots();
             let (unit, slot) = match share {
                 Share::ZERO | Share::FULL => (ResolvedUnit::Unneeded, None),
                 _ => {
-                    let unit = self.find_unit(&self.service.units);
+                    let unit = self.user();
                     (unit, unit.bytes().map(|bytes| plan.seed.slot(bytes)))
                 }
             };
@@ -128,38 +129,14 @@ impl<'a, E: Fn() -> [u8; 16]> Chooser<'a, '_, E> {
         }))
     }
 
-    /// Whether users get different versions now, because the candidate has some of them.
-    pub(super) fn is_split(&self) -> bool {
-        self.running_rollout().is_some_and(|plan| {
-            let is_partial = match self.share(plan) {
-                Share::ZERO => false,
-                Share::FULL => self
-                    .service
-                    .audience_uses()
-                    .iter()
-                    .any(|used| used.effect == Effect::Rollout),
-                _ => true,
-            };
-            let fallback = self.decision.fallback(plan.candidate);
-            is_partial && fallback.is_none_or(|to| self.splits_to(plan.candidate, to))
-        })
-    }
-
-    /// Whether the users of a degraded candidate still get another version than the others.
-    #[cold]
-    fn splits_to(&self, candidate: u8, fallback: u8) -> bool {
-        let (default, _) = self.default_version(Versions::NONE);
-        let others = self.decision.fallback(default).unwrap_or(default);
-        fallback != others && !self.decision.is_in_shadow(candidate)
-    }
-
-    fn running_rollout(&self) -> Option<&'a RolloutPlan> {
-        let rollout = self.service.rollout.as_ref();
-        rollout.filter(|_| self.switches.has(FeatureSwitch::Rollout))
-    }
-
-    fn share(&self, plan: &RolloutPlan) -> Share {
-        self.decision.share.unwrap_or(plan.share)
+    pub(super) const fn split(&self) -> Split<'a, '_> {
+        Split {
+            plan: self.plan,
+            number: self.route.service,
+            service: self.service,
+            decision: self.decision,
+            switches: self.switches,
+        }
     }
 
     /// The rollout's unit, if the service is counted. Counting mints no unit, but an experiment may have.
@@ -169,7 +146,7 @@ impl<'a, E: Fn() -> [u8; 16]> Chooser<'a, '_, E> {
         }
         let minted = || self.minted.get().copied().map(ResolvedUnit::Minted);
         match self.rollout.get().map(|rollout| rollout.unit) {
-            None | Some(ResolvedUnit::Unneeded) => self.units().first(&self.service.units, minted),
+            None | Some(ResolvedUnit::Unneeded) => self.units().user(minted),
             Some(unit) => unit,
         }
     }
@@ -179,9 +156,18 @@ impl<'a, E: Fn() -> [u8; 16]> Chooser<'a, '_, E> {
         Some(rollout.seed.fingerprint(unit.bytes()?))
     }
 
-    /// The first unit that the sources have.
-    fn find_unit(&self, sources: &'a [UnitSource]) -> ResolvedUnit<'a> {
-        self.units().first(sources, || self.mint())
+    /// The unit of the service, which is minted if need be.
+    pub(super) fn user(&self) -> ResolvedUnit<'a> {
+        self.units().user(|| self.mint())
+    }
+
+    /// A layer with its own sources may bucket something else, such as tenants. The context only stands in for `mint`.
+    fn layer_unit(&self, sources: &'a [UnitSource]) -> ResolvedUnit<'a> {
+        if sources.is_empty() || sources == self.service.units {
+            return self.user();
+        }
+        self.units()
+            .first(sources, || self.units().carried().or_else(|| self.mint()))
     }
 
     pub(super) fn units(&self) -> UnitReader<'a, '_> {
@@ -195,7 +181,7 @@ impl<'a, E: Fn() -> [u8; 16]> Chooser<'a, '_, E> {
     #[cold]
     fn mint(&self) -> Option<ResolvedUnit<'a>> {
         let unit = || hexadecimal((self.entropy)());
-        let may_mint = self.may_mint();
+        let may_mint = self.request.context.is_none() && self.may_mint();
         may_mint.then(|| ResolvedUnit::Minted(*self.minted.get_or_init(unit)))
     }
 

@@ -5,6 +5,7 @@ use crate::color::Color;
 use crate::headers::Single;
 use crate::pins::{color_tag, is_navigation};
 use crate::query;
+use crate::request::BAGGAGE_KEY;
 use crate::switches::FeatureSwitch;
 use crate::verdict::{OpenPage, Reason, ResolvedColor, VersionRequest};
 use crate::vocabulary::ColorSource;
@@ -64,6 +65,7 @@ impl<'a, E> Chooser<'a, '_, E> {
         ResolvedColor {
             color: color.unwrap_or(Color::DEFAULT),
             source,
+            is_assigned: false,
             invalid,
         }
     }
@@ -86,7 +88,7 @@ impl<'a, E> Chooser<'a, '_, E> {
             ColorSource::Header(name) => self.request.named(name),
             ColorSource::Tag => self.request.headers.single(b"x-traffic-tag"),
             ColorSource::Baggage if !self.switches.has(FeatureSwitch::Baggage) => return None,
-            ColorSource::Baggage => return read(self.request.baggage_color()?),
+            ColorSource::Baggage => return read(self.request.baggage_member(BAGGAGE_KEY)?),
             ColorSource::Cookie(name) => return self.request.cookie(name, read),
             ColorSource::Query(name) => {
                 return query::find(self.request.query, name.as_bytes(), read);

@@ -31,15 +31,8 @@ impl<E: Fn() -> [u8; 16]> Chooser<'_, '_, E> {
         reason: Reason,
         request: Option<VersionRequest>,
     ) -> Option<OpenPage> {
-        let mut pins = self.plan.pins(self.route.service)?;
         let RolloutSlot { slot, below } = self.rollout.get()?.slot;
-        let mut earlier = self.plan.earlier_pins(self.route.service).iter();
-        let pin = loop {
-            match pins.read(self.request) {
-                Some(pin) if pins.has(pin) => break pin,
-                _ => pins = earlier.next()?,
-            }
-        };
+        let (pins, pin) = self.plan.page_pin(self.route.service, self.request)?;
         let rollout = self.service.rollout.as_ref()?;
         let (candidate, stable) = (rollout.candidate, self.service.default);
         let moved = self.plan.moved_pages(self.route.service);

@@ -91,29 +91,6 @@ impl<'a, E: Fn() -> [u8; 16]> Chooser<'a, '_, E> {
 
     #[inline(always)]
     pub(super) fn default_version(&self, kept: Versions) -> Pick {
-        let switched = self
-            .switches
-            .route_name
-            .as_ref()
-            .and_then(|name| self.switched(name));
-        match switched.filter(|version| !kept.has(*version)) {
-            Some(version) => (version, Reason::RouteVersion),
-            None => (self.service.default, Reason::Default),
-        }
-    }
-
-    /// The version of `ROUTE_VERSION`, by its name or else by its number.
-    #[inline(never)]
-    fn switched(&self, name: &str) -> Option<u8> {
-        let named = self.service.version_named(name.as_bytes());
-        let version = named.or_else(|| self.service.version_for(self.switches.route_version?))?;
-        // The variable outlasts a release, and must not give the next build all users.
-        let roles = self.plan.roles(self.route.service);
-        let is_spare = roles.is_some_and(|it| it.spare == Some(version));
-        Some(if is_spare {
-            self.service.default
-        } else {
-            version
-        })
+        self.split().default_version(kept)
     }
 }

@@ -3,8 +3,10 @@
 use std::sync::Arc;
 
 use super::unit::UnitReader;
+use crate::chain::context::ClientKind;
 use crate::monitoring::FlowId;
 use crate::outcomes::{CountedRequest, HealthSample};
+use crate::pins::is_navigation;
 use crate::smoke::{SmokeRequest, SmokeRoute};
 use crate::verdict::{Reason, Routed};
 
@@ -13,6 +15,12 @@ impl Routed<'_> {
     pub fn followed(&self, count: impl FnOnce(FlowId<'_>) -> bool) -> Option<CountedRequest> {
         if let Some(route) = self.choice.smoke {
             return Some(self.of_smoke_test(route));
+        }
+        if self.request.is_on_behalf_of(ClientKind::SmokeTest) {
+            return Some(CountedRequest {
+                service: None,
+                ..self.remembered()
+            });
         }
         let flow = self
             .plan
@@ -32,14 +40,31 @@ impl Routed<'_> {
     #[inline(never)]
     fn sampled(&self, flow: FlowId<'_>) -> CountedRequest {
         let units = self.units();
+        // A browser that loads a page is a direct client, and has no context.
+        let inner_hop = self
+            .choice
+            .hop
+            .filter(|hop| !hop.chain.callers.is_empty() && !is_navigation(&self.request));
         CountedRequest {
             health: Some(HealthSample {
                 service: Arc::clone(flow.service),
                 client: units.client(flow.service.seed),
+                context: inner_hop.map(|hop| hop.error.map_or(Ok(()), Err)),
+                is_own_lane: self.is_own_lane(),
                 is_probe: self.choice.reason == Reason::Verification || units.is_probe(),
             }),
             ..self.remembered()
         }
+    }
+
+    /// Whether its color has chosen a version that exists for such requests: neither the default one nor a slot.
+    fn is_own_lane(&self) -> bool {
+        let version = self.choice.version;
+        let is_spare = self
+            .plan
+            .roles(self.route.service)
+            .is_some_and(|roles| roles.spare == Some(version));
+        self.choice.reason == Reason::Color && version != self.service.default && !is_spare
     }
 
     /// Such a request counts for its test, and for no release, experiment or health.
@@ -56,7 +81,7 @@ impl Routed<'_> {
         }
     }
 
-    fn units(&self) -> UnitReader<'_, '_> {
+    pub(super) fn units(&self) -> UnitReader<'_, '_> {
         UnitReader {
             request: &self.request,
             service: self.service,

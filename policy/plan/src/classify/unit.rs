@@ -1,6 +1,8 @@
 //! Reads the unit that a request carries.
 
+use crate::chain::context::ClientKind;
 use crate::hash::{Seed, is_unit};
+use crate::measuring::MintedCookie;
 use crate::outcomes::{Fingerprint, is_probe};
 use crate::plan::ServicePlan;
 use crate::plan::paths::bare_host;
@@ -45,6 +47,30 @@ impl<'a> UnitReader<'a, '_> {
         }
     }
 
+    /// The user that the request is for: the one in its context, or else in the service's own sources.
+    pub(super) fn user(self, mint: impl Fn() -> Option<ResolvedUnit<'a>>) -> ResolvedUnit<'a> {
+        self.carried()
+            .unwrap_or_else(|| self.first(&self.service.units, mint))
+    }
+
+    /// The unit in the request's context.
+    pub(super) fn carried(self) -> Option<ResolvedUnit<'a>> {
+        let context = self.request.context?;
+        Some(ResolvedUnit::Context(context.unit()?, context.facts.cookie))
+    }
+
+    /// The age of a unit, if it is ombre's own cookie.
+    pub(super) fn cookie_age(self, unit: ResolvedUnit<'_>) -> Option<MintedCookie> {
+        match unit {
+            ResolvedUnit::Minted(_) => Some(MintedCookie::New),
+            ResolvedUnit::Cookie(name, _) if name == self.service.mint.cookie => {
+                Some(MintedCookie::Returned)
+            }
+            ResolvedUnit::Context(_, cookie) => cookie,
+            _ => None,
+        }
+    }
+
     /// The first unit that the sources have.
     pub(super) fn first(
         self,
@@ -75,7 +101,7 @@ impl<'a> UnitReader<'a, '_> {
     /// Tells clients apart without minting a unit. One that has none is known by its forwarded address and its agent.
     #[inline(never)]
     pub(super) fn client(self, seed: Seed) -> Fingerprint {
-        if let Some(unit) = self.first(&self.service.units, || None).bytes() {
+        if let Some(unit) = self.user(|| None).bytes() {
             return seed.fingerprint(unit);
         }
         let mut hops = self.header(b"x-forwarded-for").split(|byte| *byte == b',');
@@ -87,7 +113,8 @@ impl<'a> UnitReader<'a, '_> {
     #[inline(never)]
     pub(super) fn is_probe(self) -> bool {
         let method = self.request.first(Field::Method);
-        is_probe(method, self.request.path, self.header(b"user-agent"))
+        self.request.is_on_behalf_of(ClientKind::Probe)
+            || is_probe(method, self.request.path, self.header(b"user-agent"))
     }
 
     fn header(self, name: &'static [u8]) -> &'a [u8] {

@@ -4,7 +4,7 @@ use std::cell::OnceCell;
 use std::slice;
 
 use super::unit::UnitReader;
-use crate::measuring::{MeasuringPlan, MintedCookie, Tracking, Visit};
+use crate::measuring::{MeasuringPlan, Tracking, Visit};
 use crate::plan::Cohort;
 use crate::robots::is_robot;
 use crate::verdict::ResolvedUnit;
@@ -58,7 +58,8 @@ impl<'a, 's> Sender<'a, 's> {
                 .filter(|(cohort, _)| is_own(cohort))?;
         }
         // An app with an id of its own is no crawler, whatever it is called.
-        let is_anonymous = user.bytes().is_none() && !matches!(unit, ResolvedUnit::Header(..));
+        let is_anonymous = user.bytes().is_none()
+            && !matches!(unit, ResolvedUnit::Header(..) | ResolvedUnit::Context(..));
         if tracking.is_some() && is_anonymous && self.is_robot() {
             return None;
         }
@@ -70,7 +71,7 @@ impl<'a, 's> Sender<'a, 's> {
             link: ids
                 .filter(|(visitor, user)| visitor != user)
                 .map(|(visitor, user)| [key.hash(visitor), key.hash(user)]),
-            cookie: tracking.and(self.cookie(unit)),
+            cookie: tracking.and(self.units.cookie_age(unit)),
         })
     }
 
@@ -85,16 +86,6 @@ impl<'a, 's> Sender<'a, 's> {
         let user = self.units.first(slice::from_ref(user), minted);
         user.bytes()?;
         Some((self.units.first(visitors, minted), user))
-    }
-
-    fn cookie(&self, unit: ResolvedUnit<'_>) -> Option<MintedCookie> {
-        match unit {
-            ResolvedUnit::Minted(_) => Some(MintedCookie::New),
-            ResolvedUnit::Cookie(name, _) if name == self.units.service.mint.cookie => {
-                Some(MintedCookie::Returned)
-            }
-            _ => None,
-        }
     }
 
     fn is_robot(&self) -> bool {

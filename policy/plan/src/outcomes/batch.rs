@@ -1,9 +1,12 @@
 //! The tallies of all versions over a short time.
 
+mod chains;
+
 use serde::{Deserialize, Serialize};
 
 use super::sample::is_sample;
 use super::{NamedUnits, Outcome, OutcomeDetails, Tally, Traffic};
+pub(super) use chains::ChainCounts;
 
 const LONGEST_ZONE: usize = 128;
 
@@ -15,6 +18,7 @@ pub struct Batch {
     pub(super) zone: String,
     /// `None` if no filter that monitors has counted it.
     pub(super) traffic: Option<Traffic>,
+    pub(super) chains: ChainCounts,
 }
 
 /// The encodings of a batch, by the number that a report gives them.
@@ -26,6 +30,8 @@ pub(super) enum Format {
     Detailed = 2,
     /// Adds the traffic of monitored services, after the zone.
     Monitored = 3,
+    /// Adds the lanes and contexts of call chains, after the traffic.
+    Chained = 4,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -48,6 +54,14 @@ impl VersionTally {
         }
         version.tally.is_sample = is_sample(&version.version);
         Some((version, rest))
+    }
+
+    /// Whether a filter can have written it after these.
+    pub(super) fn may_follow(&self, before: &[Self], is_name: fn(&str) -> bool) -> bool {
+        before.last().is_none_or(|last| last.id() < self.id())
+            && is_name(&self.service)
+            && is_name(&self.version)
+            && self.tally.is_valid(is_name)
     }
 
     pub(super) fn id(&self) -> VersionId<'_> {
@@ -105,6 +119,7 @@ impl Batch {
     pub fn is_plain(&self) -> bool {
         self.zone.is_empty()
             && self.traffic.is_none()
+            && self.chains.is_empty()
             && self.versions.iter().all(|version| version.tally.is_plain())
     }
 
@@ -112,6 +127,7 @@ impl Batch {
     pub fn make_plain(&mut self) {
         self.zone.clear();
         self.traffic = None;
+        self.chains = ChainCounts::default();
         self.drop_samples();
         self.versions
             .iter_mut()
@@ -134,6 +150,7 @@ impl Batch {
     /// Adds all requests of another batch.
     pub fn merge(&mut self, other: &Self) {
         other.versions.iter().for_each(|it| self.merge_version(it));
+        self.merge_chains(&other.chains);
         if let Some(traffic) = &other.traffic {
             self.traffic_mut().merge(traffic);
         }
@@ -150,6 +167,7 @@ impl Batch {
     /// Forgets the services whose name `is_kept` refuses.
     pub fn retain_services(&mut self, is_kept: impl Fn(&str) -> bool) {
         self.versions.retain(|version| is_kept(&version.service));
+        self.chains.retain_services(&is_kept);
         if let Some(traffic) = &mut self.traffic {
             traffic.retain_services(is_kept);
         }

@@ -30,6 +30,8 @@ pub struct CountedRequest {
     pub(crate) is_diverted: bool,
     pub(crate) health: Option<HealthSample>,
     pub(crate) smoke: Option<SmokeRequest>,
+    /// Its color, if that leads to a lane behind its service. It is then counted apart.
+    pub(crate) lane: Option<Box<str>>,
     /// The version that its own has taken it over from.
     pub(crate) moved_from: Option<u8>,
     /// Whether its group has a version, and another one serves it.
@@ -81,14 +83,17 @@ impl RequestDetails {
         minted: bool,
         unit: Option<Fingerprint>,
         headers: HeaderMap<'_>,
+        is_for_probe: bool,
     ) -> Self {
         let Some(options) = plan.options.get(service as usize) else {
             return Self::default();
         };
+        let mut summary = RequestSummary::new(headers, minted || unit.is_none());
+        summary.is_probe |= is_for_probe;
         Self {
             options: Some(options.clone()),
             minted,
-            summary: RequestSummary::new(headers, minted || unit.is_none()),
+            summary,
             remarks: plan
                 .remarks
                 .get(service as usize)
@@ -119,6 +124,12 @@ impl CountedRequest {
             self.passage?,
             self.details.options.as_ref()?.protection.as_deref()?,
         ))
+    }
+
+    /// Whether the local breaker may learn from it. A lane's failures may be those of another service, and a caller's
+    /// smoke test may provoke some.
+    pub const fn informs_breaker(&self) -> bool {
+        self.lane.is_none() && self.service.is_some()
     }
 
     /// The composite cluster that it was sent to, if it is rescuable.
@@ -234,7 +245,9 @@ impl CountedRequest {
             && self.moved_from.is_none()
             && self.may_report_path()
             && let Some((service, version)) = self.service.as_ref().zip(self.version())
-            && let Some(tally) = batch.tally((&service.name, &version.name, version.build))
+            && let Some(tally) =
+                self.part_of(batch)
+                    .tally((&service.name, &version.name, version.build))
         {
             tally.offer(ending, Exemplar::REPORTED, || {
                 self.details.summary.exemplar(ending, status, flags())
@@ -261,7 +274,7 @@ impl CountedRequest {
             let ending = ending.plain();
             return batch.add(id, &Outcome { ending, ..outcome });
         }
-        batch.add_detailed(id, &outcome, details);
+        self.part_of(batch).add_detailed(id, &outcome, details);
     }
 
     /// Adds it to its version's sample, if the rollout decided that version. Call it after [`Self::count_shaped`].
@@ -295,7 +308,7 @@ impl CountedRequest {
         details.minted |= self.unit.is_none();
         outcome.unit.get_or_insert_with(|| sampler.stranger(micros));
         outcome.route = sampler.label_with(&self.route, ending, self.details.remark);
-        batch.add_detailed(
+        self.part_of(batch).add_detailed(
             (&service.name, &sample_of(&version.name), version.build),
             &outcome,
             details,
@@ -329,6 +342,14 @@ impl CountedRequest {
         self.details.is_untimed = true;
         self.count(batch, Ending::Ok, micros);
         self.sample(batch, sampler, Ending::Ok, micros, None);
+    }
+
+    /// The part of a batch that it is counted in.
+    fn part_of<'b>(&self, batch: &'b mut Batch) -> &'b mut Batch {
+        match &self.lane {
+            Some(color) => batch.lane_mut(color),
+            None => batch,
+        }
     }
 
     fn may_report_path(&self) -> bool {

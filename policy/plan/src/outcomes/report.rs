@@ -1,17 +1,21 @@
 //! The body of `POST /v1/delivery/outcomes`: `OMBO`, the format (u8), then in postcard the head, from format 2 on
-//! the zone, in format 3 the traffic of monitored services, and each version. A report has the earliest format that can hold it, so a follower forwards what it got.
+//! the zone, from format 3 on the traffic of monitored services, in format 4 the counts of call chains, and each version.
+//! A report has the earliest format that can hold it, so a follower forwards what it got.
 
 use serde::{Deserialize, Serialize};
 
-use super::batch::{Format, VersionTally};
+use super::batch::{ChainCounts, Format, VersionTally};
 use super::{Batch, Traffic};
 
 const MAGIC: &[u8] = b"OMBO";
-const FORMAT: u8 = Format::Monitored as u8;
+const FORMAT: u8 = Format::Chained as u8;
 const MOST_VERSIONS: usize = 10_000;
 const LONGEST_NAME: usize = 1024;
 /// Samples beyond this many bytes are thinned out, which leaves room for the releases.
 const LARGEST_TRAFFIC: usize = Report::LARGEST / 4;
+
+/// Lanes beyond this many bytes are left out, for the same reason.
+const LARGEST_CHAINS: usize = Report::LARGEST / 4;
 
 /// What one Envoy counted since its last report.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -71,7 +75,12 @@ impl Report {
             .versions
             .iter_mut()
             .for_each(|version| version.tally.seal());
+        let chains = self
+            .batch
+            .take_encoded_chains()
+            .filter(|bytes| bytes.len() <= LARGEST_CHAINS);
         let format = match self.batch.traffic {
+            Some(_) if chains.is_some() => Format::Chained,
             Some(_) => Format::Monitored,
             None if self.batch.is_plain() => Format::Plain,
             None => Format::Detailed,
@@ -90,6 +99,7 @@ impl Report {
                 bytes.truncate(before);
                 traffic.encode_into(&mut bytes);
             }
+            bytes.extend(chains.unwrap_or_default());
         }
         let head = bytes.len();
         self.batch.encode_as(format, &mut bytes);
@@ -115,6 +125,7 @@ impl Report {
             Some((1, body)) => (Format::Plain, body),
             Some((2, body)) => (Format::Detailed, body),
             Some((3, body)) => (Format::Monitored, body),
+            Some((4, body)) => (Format::Chained, body),
             Some((&format, _)) => return Err(ReportError::Format(format)),
             None => return Err(ReportError::Magic),
         };
@@ -130,11 +141,15 @@ impl Report {
                 .ok_or(damaged(rest))?;
         }
         let mut traffic = None;
-        if format == Format::Monitored {
+        if format >= Format::Monitored {
             let read = postcard::take_from_bytes::<Traffic>(rest).ok();
             let read = read.filter(|(read, _)| read.is_valid(is_name));
             let (read, after) = read.ok_or(damaged(rest))?;
             (traffic, rest) = (Some(read), after);
+        }
+        let mut chains = ChainCounts::default();
+        if format >= Format::Chained {
+            (chains, rest) = ChainCounts::take(rest, is_name).ok_or(damaged(rest))?;
         }
         let mut versions: Vec<VersionTally> = Vec::new();
         while !rest.is_empty() {
@@ -142,12 +157,7 @@ impl Report {
                 return Err(ReportError::TooLarge);
             }
             let next = VersionTally::take(format, rest);
-            let next = next.filter(|(next, _)| {
-                versions.last().is_none_or(|last| last.id() < next.id())
-                    && is_name(&next.service)
-                    && is_name(&next.version)
-                    && next.tally.is_valid(is_name)
-            });
+            let next = next.filter(|(next, _)| next.may_follow(&versions, is_name));
             let (next, after) = next.ok_or(damaged(rest))?;
             versions.push(next);
             rest = after;
@@ -156,6 +166,7 @@ impl Report {
             versions,
             zone,
             traffic,
+            chains,
         };
         Ok(Self { head, batch })
     }

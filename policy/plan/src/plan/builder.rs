@@ -8,6 +8,7 @@ use super::bindings::{Binding, CLUSTERS};
 use super::paths::{End, FOLDED, PatternEdge, Tree};
 use super::table::{LabelTable, TextSpan};
 use super::{Plan, RouteOptions, RoutePlan, ServicePlan};
+use crate::chain::ChainPlan;
 use crate::measuring::{MeasuredExperiment, Tracking};
 use crate::monitoring::MonitoredService;
 use crate::outcomes::{CountedService, CountingOptions, ExpectedChange, Remarks};
@@ -172,6 +173,14 @@ impl PlanBuilder {
     pub fn route_smoke_test(&mut self, route: SmokeRoute) {
         let service = count(self.plan.services.len());
         self.plan.smoke_routes.push((service, Arc::new(route)));
+    }
+
+    /// Puts the service that is added next into a call chain.
+    pub fn chain(&mut self, chain: ChainPlan) {
+        self.plan
+            .chains
+            .resize_with(self.plan.services.len(), || None);
+        self.plan.chains.push(Some(chain));
     }
 
     /// Pins the pages of the service that is added next. `builds` identify those of its versions.

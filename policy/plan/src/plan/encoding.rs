@@ -102,6 +102,7 @@ impl Plan {
             (!self.monitoring.is_empty(), encoded(&self.monitoring)),
             (!probe_options.is_empty(), encoded(&probe_options)),
             (!self.smoke_routes.is_empty(), encoded(&self.smoke_routes)),
+            (!self.chains.is_empty(), encoded(&self.chains)),
             // This one stays last. In place of a missing list, its first byte reads as an empty one.
             (
                 !self.slot_note.is_empty(),
@@ -189,7 +190,10 @@ impl Plan {
                 }
             }
             if !rest.is_empty() {
-                (plan.smoke_routes, _) = postcard::take_from_bytes(rest)?;
+                (plan.smoke_routes, rest) = postcard::take_from_bytes(rest)?;
+            }
+            if !rest.is_empty() {
+                (plan.chains, _) = postcard::take_from_bytes(rest)?;
             }
             plan.take_first_section(first);
             plan.collect_token_headers();

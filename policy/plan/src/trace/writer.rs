@@ -140,9 +140,11 @@ impl Bytes {
         self.reason(choice.reason);
         self.optional(choice.degraded, |bytes, version| bytes.text(&version.name));
         self.text(choice.color.color.as_str());
-        self.optional(choice.color.source, |bytes, source| {
-            bytes.text(source.name());
-        });
+        let assigned = choice.color.is_assigned.then_some("assign_colors");
+        self.optional(
+            choice.color.source.map(|source| source.name()).or(assigned),
+            Self::text,
+        );
         self.number(choice.color.invalid);
         self.optional(choice.request, |bytes, request| {
             bytes.number(request.detector as u32);
@@ -182,6 +184,7 @@ impl Bytes {
             ResolvedUnit::Unneeded => return self.number(0),
             ResolvedUnit::Missing => return self.number(1),
             ResolvedUnit::Header(name, value) => (2, Some(name), *value),
+            ResolvedUnit::Context(value, _) => (2, Some(&"baggage"), *value),
             ResolvedUnit::Cookie(name, value) => (3, Some(name), *value),
             ResolvedUnit::Minted(value) => (4, None, value.as_slice()),
             ResolvedUnit::Query(name, value) => (5, Some(name), *value),

@@ -18,7 +18,8 @@ impl Choice<'_> {
     /// unannounced, or a tester's color, which must not leak through a CDN that
     /// ignores `Vary`.
     pub(super) fn is_personal(&self, service: &ServicePlan) -> bool {
-        let is_lane = |source| self.reason == Reason::Color || source == &ColorSource::Tag;
+        let is_lane =
+            |source| self.reason == Reason::Color || self.is_lane() || source == &ColorSource::Tag;
         self.is_staged
             || self.is_pinned()
             || matches!(self.unit, ResolvedUnit::Header(UnitSource::ADDRESS, _))
@@ -36,7 +37,7 @@ impl Choice<'_> {
 
     /// Writes the value of `Vary` to `names`. It is empty for an ordinary request while all users get the same.
     pub(super) fn list_deciding_headers(&self, service: &ServicePlan, names: &mut Vec<u8>) {
-        let for_all = match self.is_split {
+        let for_all = match self.is_split || self.hop.is_some_and(|hop| hop.is_split_behind) {
             true => &service.vary.with_rollout,
             false => &service.vary.without_rollout,
         };

@@ -41,12 +41,14 @@ impl Routed<'_> {
             self.write_color(&mut edit);
             self.write_metadata(&mut edit);
             self.keep_status_readable(&mut edit);
-            if !self.cohorts.is_empty() {
+            if !self.cohorts.is_empty() || self.request.context.is_some() {
                 self.write_cohorts(&mut edit);
             }
         }
         let sets_pin = self.write_pin(&mut edit) == Some(page::PIN);
-        if let ResolvedUnit::Minted(unit) = self.choice.unit {
+        if let ResolvedUnit::Minted(unit) = self.choice.unit
+            && self.may_set_cookie()
+        {
             self.write_cookie(unit, &mut edit);
             if informs_upstream {
                 self.forward_cookie(unit, &mut edit);
@@ -123,13 +125,18 @@ impl Routed<'_> {
         }
         let carried = match seen.source {
             // ombre reads the first of several members, and propagators forward the last.
-            Some(ColorSource::Baggage) => self.request.baggage_color_count() == 1,
+            Some(ColorSource::Baggage) => self.request.baggage_count(BAGGAGE_KEY) == 1,
             // This service may have ignored the color in the baggage. The next hop must not use it.
-            None => self.request.baggage_color_count() == 0,
+            None => !seen.is_assigned && self.request.baggage_count(BAGGAGE_KEY) == 0,
             Some(_) => false,
         };
-        if !carried && self.switches.has(FeatureSwitch::Baggage) {
-            self.write_baggage(edit);
+        if !self.switches.has(FeatureSwitch::Baggage) {
+            return;
+        }
+        match self.choice.hop {
+            Some(hop) => self.write_chain_baggage(hop, carried, edit),
+            None if carried => {}
+            None => self.write_baggage(edit),
         }
     }
 
@@ -189,6 +196,7 @@ impl Routed<'_> {
             edit(Edit::Set("x-ombre-cache-control", b"no-store"));
         } else if sets_pin
             || self.choice.is_personal(self.service)
+            || self.depends_on_context()
             || caching == Caching::Private && varies
         {
             edit(Edit::Set("x-ombre-cache-control", b"private"));
@@ -220,6 +228,12 @@ impl Routed<'_> {
             separate(self.buffer, 1);
             put(self.buffer, &[&group.features]);
         }
+        for member in self.inherited_features() {
+            if !self.has_own_feature(member) {
+                separate(self.buffer, 1);
+                put(self.buffer, &[member]);
+            }
+        }
         if self.buffer.len() > 1 {
             put(self.buffer, &["}"]);
             edit(Edit::Set(&self.service.headers.features, self.buffer));
@@ -239,7 +253,10 @@ impl Routed<'_> {
     /// Returns the name of its edit. From the first step to the end of the watch, every page is pinned.
     fn write_pin(&mut self, edit: &mut impl FnMut(Edit<'_>)) -> Option<&'static str> {
         let pins = self.plan.pins(self.route.service)?;
-        if !is_navigation(&self.request) || self.route.options.caching == Caching::Untouched {
+        if self.request.context.is_some()
+            || !is_navigation(&self.request)
+            || self.route.options.caching == Caching::Untouched
+        {
             return None;
         }
         let choice = &self.choice;

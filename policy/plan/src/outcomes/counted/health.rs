@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use super::CountedRequest;
+use crate::chain::ContextError;
 use crate::monitoring::MonitoredService;
 use crate::outcomes::{
     Batch, Ending, Fingerprint, FlowName, Latency, SampledRequest, Signal, SmokeAnswer,
@@ -15,6 +16,10 @@ pub(crate) struct HealthSample {
     pub(crate) service: Arc<MonitoredService>,
     pub(crate) client: Fingerprint,
     pub(crate) is_probe: bool,
+    /// Whether its context was accepted, if it should have one.
+    pub(crate) context: Option<Result<(), ContextError>>,
+    /// Whether its version is itself a lane, whose health such requests show.
+    pub(crate) is_own_lane: bool,
 }
 
 impl CountedRequest {
@@ -25,6 +30,14 @@ impl CountedRequest {
             return;
         };
         let service = &health.service.counted;
+        if let Some(context) = health.context.filter(|_| !health.is_probe) {
+            batch.chains.add_contexts(&service.name, context.into());
+        }
+        let batch = if health.is_own_lane {
+            batch
+        } else {
+            self.part_of(batch)
+        };
         let mut add = |version, ending| {
             let latency = Latency::new(micros, service.limit);
             let mut request = SampledRequest::new(health.client, ending, latency);
@@ -43,6 +56,24 @@ impl CountedRequest {
             }
             None => add(self.version, last),
         }
+    }
+
+    /// Its true `x-ombre-decision`, if its color chose a lane and Envoy has sent it to the version with this cluster. That
+    /// happens until Envoy's routes know a new lane.
+    pub fn misrouted_decision(&self, cluster: &[u8]) -> Option<String> {
+        let health = self.health.as_ref().filter(|health| health.is_own_lane)?;
+        let mut versions = health.service.counted.versions.iter();
+        let serving = versions.find(|version| version.cluster.as_bytes() == cluster)?;
+        Some(
+            [
+                "route=",
+                &self.route,
+                ";version=",
+                &serving.name,
+                ";reason=misrouted",
+            ]
+            .concat(),
+        )
     }
 
     /// Whether it is followed only for the health of its version, for which no body is read.

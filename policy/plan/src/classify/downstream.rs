@@ -1,0 +1,72 @@
+//! Follows a request through the services behind its own, for `ombre explain`. The filter never calls this.
+
+use super::{ChoiceScratch, Matched};
+use crate::headers::HeaderMap;
+use crate::path::Segments;
+use crate::plan::RoutePlan;
+use crate::request::{Field, RequestView};
+use crate::snapshot::PlanSnapshot;
+use crate::targeting::KnownClient;
+use crate::trace::Trace;
+use crate::verdict::{Edit, Routed};
+
+impl PlanSnapshot {
+    /// The decision at each service behind that of a request, the nearest first. It assumes a `GET` that carries nothing
+    /// but the request's baggage.
+    pub fn follow_calls(&self, mut routed: Routed<'_>) -> Vec<Trace> {
+        let Some(hop) = routed.choice.hop else {
+            return Vec::new();
+        };
+        let mut baggage = Vec::from_iter(routed.request.all(Field::Baggage)).join(&b',');
+        routed.write(|edit| {
+            if let Edit::Set("baggage", value) = edit {
+                value.clone_into(&mut baggage);
+            }
+        });
+        let headers = HeaderMap::encode(&[
+            (":method", &b"GET"[..]),
+            (":path", b"/"),
+            ("baggage", &baggage),
+        ]);
+        let callees = hop.chain.callees.iter();
+        callees
+            .filter_map(|callee| self.trace_call(*callee, HeaderMap::new(&headers)))
+            .collect()
+    }
+
+    /// Whether a service is behind another one.
+    pub fn is_inner_service(&self, name: &str) -> bool {
+        self.plan.as_deref().is_some_and(|plan| {
+            let mut services = (0..).zip(plan.services());
+            services.any(|(number, service)| {
+                service.name == name
+                    && plan
+                        .chain(number)
+                        .is_some_and(|chain| !chain.callers.is_empty())
+            })
+        })
+    }
+
+    fn trace_call(&self, callee: u32, headers: HeaderMap<'_>) -> Option<Trace> {
+        let plan = self.plan.as_deref()?;
+        let mut scratch = ChoiceScratch::default();
+        let route = RoutePlan::any_of(callee);
+        let segments = Segments::new();
+        let matched = Matched {
+            plan,
+            service: plan.services().get(callee as usize)?,
+            route: &route,
+            route_name: "",
+            segments: &segments,
+            is_bound: false,
+        };
+        let request = RequestView::read(headers);
+        Some(Trace::of(self.decide_matched(
+            matched,
+            request,
+            KnownClient::ANONYMOUS,
+            &mut scratch,
+            || [0; 16],
+        )))
+    }
+}
