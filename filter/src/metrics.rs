@@ -1,6 +1,7 @@
 //! The filter's counters and histograms in Envoy's statistics (`wasmcustom.ombre_...`). Each root defines
 //! them once, because every definition takes an id that Envoy never frees.
 
+use ombre_plan::chain::ChainEvent;
 use ombre_plan::document::Kind;
 use ombre_plan::verdict::Count;
 
@@ -28,6 +29,7 @@ pub enum FilterEvent {
 pub struct FilterMetrics {
     events: [Option<u32>; FilterEvent::ALL.len()],
     counts: [Option<u32>; Count::ALL.len()],
+    chain_events: [Option<u32>; ChainEvent::NAMED.len()],
     apply_durations: [Option<u32>; 2],
 }
 
@@ -67,6 +69,7 @@ impl FilterMetrics {
         Self {
             events: FilterEvent::ALL.map(|event| define(event.name())),
             counts: Count::ALL.map(|count| define(count.name())),
+            chain_events: std::array::from_fn(|at| define(ChainEvent::NAMED.get(at)?.1)),
             apply_durations: [Kind::Policy, Kind::Decisions].map(|kind| {
                 host.define_histogram(&format!("ombre_{}_take_microseconds", kind.name()))
             }),
@@ -89,6 +92,16 @@ impl<H: Counters> Meter<'_, H> {
     pub fn apply_duration(&self, kind: Kind, microseconds: u64) {
         if let Some(Some(id)) = self.ids.apply_durations.get(kind as usize) {
             self.host.record(*id, microseconds);
+        }
+    }
+
+    #[cold]
+    pub(crate) fn chain_event(&self, event: ChainEvent) {
+        if let Some(at) = ChainEvent::NAMED
+            .iter()
+            .position(|(named, _)| *named == event)
+        {
+            increment(self.host, &self.ids.chain_events, at);
         }
     }
 
@@ -118,6 +131,9 @@ mod tests {
         }
         for count in Count::ALL {
             metrics.on(&fake).count(count);
+        }
+        for (event, _) in ChainEvent::NAMED {
+            metrics.on(&fake).chain_event(*event);
         }
         for kind in [Kind::Policy, Kind::Decisions] {
             metrics.on(&fake).apply_duration(kind, 7);

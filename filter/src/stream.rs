@@ -238,6 +238,9 @@ pub fn decide_recorded(
         }
     };
     writer.finish();
+    if let Verdict::Route(routed) = &verdict {
+        routed.chain_events(|event| meter.chain_event(event));
+    }
     if let Some(counted) = &mut buffers.counted {
         counted.keeps_cluster = has_specifier
             && edited.max(written) < Edited::Destination

@@ -72,7 +72,7 @@ impl InFlight {
         }
     }
 
-    /// Returns the new `x-ombre-decision` of a rescued request.
+    /// Returns the new `x-ombre-decision` of a request that another version has served.
     pub(super) fn on_head(
         &mut self,
         host: &impl Exchange,
@@ -81,8 +81,12 @@ impl InFlight {
         sinks: &mut Sinks<'_>,
     ) -> Option<String> {
         self.response = Some(Response::new(host, &self.request, head, buffer));
-        self.locate(host, buffer, sinks);
-        self.is_rescued().then(|| self.request.rescued_decision())?
+        match self.locate(host, buffer, sinks) {
+            Destination::Rescued => self.request.rescued_decision(),
+            // The buffer still has the cluster.
+            Destination::OtherVersion => self.request.misrouted_decision(buffer),
+            _ => None,
+        }
     }
 
     pub(super) fn end(mut self, host: &impl Exchange, buffer: &mut Vec<u8>, sinks: &mut Sinks<'_>) {
@@ -338,7 +342,9 @@ impl InFlight {
             _ if last.is_failure() => Ending::ServerError,
             _ => Ending::Rescued,
         };
-        if let Some(protector) = &mut sinks.protector {
+        if let Some(protector) = &mut sinks.protector
+            && self.request.informs_breaker()
+        {
             let (user, started) = (self.request.known_user(), self.started_us);
             protector.observe(
                 protection,

@@ -35,7 +35,7 @@ pub struct Recorder {
     origins: AllowedOrigins,
     stalls: StallWatch,
     serving_chunks: BTreeMap<u64, u64>,
-    /// The `x-ombre-decision` of the current response, if that is a rescue.
+    /// The `x-ombre-decision` of the current response, if another version than the chosen one has served it.
     rescued: Option<String>,
     swept_us: u64,
     looked_us: u64,

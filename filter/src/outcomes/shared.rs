@@ -17,6 +17,7 @@ const LEASE: &str = "ombre/reporter/2";
 /// The VMs of an earlier release hand in their last counts here when they end.
 const PLAIN_OUTBOX: &str = "ombre/outcomes/1";
 const TRAFFIC_OUTBOX: &str = "ombre/traffic/1";
+const CHAINS_OUTBOX: &str = "ombre/chains/1";
 const ZONE: &str = "ombre/zone/1";
 const UPLINK: &str = "ombre/uplink/1";
 
@@ -56,6 +57,7 @@ impl SharedOutcomes {
         );
         memory.create(OUTBOX);
         memory.create(TRAFFIC_OUTBOX);
+        memory.create(CHAINS_OUTBOX);
         memory.create(LEASE);
     }
 
@@ -98,6 +100,9 @@ impl SharedOutcomes {
         if self.reporter.is_monitoring {
             let handed_in = drain(host, TRAFFIC_OUTBOX);
             self.reporter.open().traffic_mut().merge_encoded(&handed_in);
+            self.reporter
+                .open()
+                .merge_encoded_chains(&drain(host, CHAINS_OUTBOX));
         }
         if self.uplink.is_none() {
             let zone = host.read(ZONE).0.unwrap_or_default();
@@ -139,6 +144,9 @@ impl SharedOutcomes {
         counted.merge(&self.reporter.resign());
         if let Some(traffic) = counted.traffic().filter(|it| !it.is_empty()) {
             append(memory, TRAFFIC_OUTBOX, &|bytes| traffic.encode_into(bytes));
+        }
+        if let Some(chains) = counted.take_encoded_chains() {
+            append(memory, CHAINS_OUTBOX, &|bytes| bytes.extend(&chains));
         }
         if !counted.is_empty() {
             counted.trim(NamedUnits::OPEN);
