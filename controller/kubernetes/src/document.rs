@@ -80,7 +80,12 @@ pub(crate) fn check(
         name: key.document(),
         text: policy(spec.service(key, settings, None)).to_string(),
     };
-    let Loaded { policy, warnings } = load(std::slice::from_ref(&file), &NoFiles)?;
+    let Loaded {
+        policy,
+        mut warnings,
+    } = load(std::slice::from_ref(&file), &NoFiles)?;
+    // Its callers are other Releases, which only the whole policy has.
+    warnings.retain(|warning| !warning.path.starts_with(&format!("{SERVICE}.behind")));
     let namespace = &key.namespace;
     // On the types that the policy is loaded from, so that no spelling gets past it.
     load_other(file, |at, raw: ParsedPolicy| {

@@ -386,6 +386,15 @@ fn qualify(key: &Key, service: &mut Map<String, Value>) -> Result<(), Mistake> {
         let experiments = match (field.as_str(), value) {
             ("experiment", one) => std::slice::from_mut(one),
             ("experiments", Value::Array(all)) => all.as_mut_slice(),
+            // A Release of another namespace must not get the users and features of this one.
+            ("behind", Value::Array(callers)) => {
+                for caller in callers {
+                    if let Value::String(name) = caller {
+                        *name = key.sibling(name).service();
+                    }
+                }
+                continue;
+            }
             ("rollout", rollout) => {
                 if rollout.get("slots").is_some() {
                     return mistake(

@@ -120,6 +120,7 @@ impl Side<'_> {
             (
                 plan,
                 policy.releases(),
+                side.policy.service(name).map(|it| it.chain.behind.clone()),
                 policy.terms_of(name),
                 home,
                 Vec::from_iter(

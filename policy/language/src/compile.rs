@@ -1,5 +1,6 @@
 //! Compiles a policy to a plan: names become numbers, weights slot ranges, and metadata headers.
 
+mod chain;
 mod counting;
 mod pins;
 mod roles;
@@ -22,6 +23,7 @@ use crate::policy::version::MAX_METADATA_BYTES;
 use crate::policy::{Host, Layer, Policy, Route, Service, SlotTables, Version};
 use crate::raw::{Metadata, Minors};
 use crate::template::{SegmentKind, Template};
+use chain::Chains;
 
 /// Compiles a policy. `slots` must come from [`Policy::slots`] of the same policy.
 #[must_use]
@@ -42,6 +44,7 @@ pub fn compile_part(
         plan.debug(token.clone());
     }
     plan.methods(&policy.methods);
+    let chains = Chains::of(policy);
     for (number, item) in policy.services.iter().enumerate() {
         if !is_included(&item.name) {
             counting::add_period(&mut plan, item, slots);
@@ -67,6 +70,7 @@ pub fn compile_part(
         counting::add_checks(&mut plan, item, slots);
         roles::add(&mut plan, item, slots);
         pins::add(&mut plan, policy, item);
+        chains.add(&mut plan, item, slots);
         plan.service(service(item, slots));
     }
     for experiment in policy.experiments(slots) {
@@ -94,6 +98,7 @@ pub(crate) fn compile_alone(written: &Service, slots: &SlotTables) -> Plan {
     let route = plan.route("all", 0, RouteOptions::default());
     let root = plan.any_host();
     plan.rest(root, Methods::ANY, route);
+    Chains::default().add(&mut plan, written, slots);
     plan.service(service(written, slots));
     plan.finish()
 }

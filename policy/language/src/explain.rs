@@ -1,6 +1,7 @@
 //! Explains the decision about a request. The decision comes from the same code that runs in Envoy.
 
 mod audiences;
+mod calls;
 mod compat;
 mod routed;
 
@@ -22,7 +23,7 @@ use serde::Serialize;
 
 #[expect(deprecated, reason = "keeps the released path")]
 pub use compat::explain_visitor;
-pub use routed::explain_routed;
+pub use routed::{explain_routed, explain_visible};
 
 /// The header by which Envoy selects the cluster. Only routes with `cluster_header` send it upstream.
 const CLUSTER_HEADER: &str = "x-ombre-cluster";

@@ -25,7 +25,7 @@ use crate::policy::hints::dropped;
 use crate::policy::names::KnownNames;
 use crate::policy::service::Included;
 use crate::policy::{Cluster, Listener, Policy, Service};
-use crate::policy::{groups, roles, token};
+use crate::policy::{chain, groups, roles, token};
 use crate::problem::{Problem, Problems};
 use crate::raw::{ParsedPolicy, ParsedService, RawExperimentSource, RawToken, RawVerification};
 use crate::report::{Field, Report};
@@ -142,6 +142,7 @@ pub fn load(policies: &[SourceFile], files: &dyn Files) -> Result<Loaded, Proble
     policy.methods = known.methods;
     collisions::check(&report, &policy.services);
     groups::check(&report, &policy.services);
+    chain::link(&report, &mut policy.services);
     clusters::check(&report, &policy, &known.clusters);
     let mut errors = report.errors.into_inner();
     // Mistakes in the YAML come first. They have their lines already.

@@ -5,8 +5,10 @@ pub(crate) mod audience;
 mod binding;
 mod builds;
 mod calendar;
+pub(crate) mod chain;
 pub(crate) mod cluster;
 mod cohorts;
+mod color_assignment;
 mod critical;
 pub(crate) mod degrade;
 pub(crate) mod experiment;
@@ -51,6 +53,7 @@ use crate::problem::Problem;
 use crate::report::{Field, Place};
 use crate::slots::SlotTable;
 pub use audience::DEFAULT_PAYLOAD;
+pub use chain::ChainMember;
 pub use cluster::{
     CircuitBreakers, Cluster, Endpoint, Health, HealthCheck, Hosts, OWN_CLUSTER, OutlierDetection,
     Probe, SubjectName, UpstreamTls,
@@ -109,7 +112,8 @@ pub struct SlotTables {
     /// By the same keys, the builds that experiments test.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     tested: BTreeMap<String, TestedBuild>,
-    /// The secret behind the hashes of reported units. A controller draws it once; without it nothing is measured.
+    /// The secret behind the hashes of reported units, and the keys of contexts. A controller draws it once; without it
+    /// nothing is measured, and no context is issued.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub secret: Option<UnitKey>,
     /// By service, which build is in which of its `rollout.slots`.

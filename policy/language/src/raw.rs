@@ -118,6 +118,13 @@ pub struct ParsedService {
     pub(crate) colors: BTreeMap<String, String>,
     /// Where a request may carry its color, in this order. Default: header, baggage, cookie, query.
     pub(crate) color_sources: Option<Vec<RawColorSource>>,
+    /// Colors for requests without one that the call chain maps. The first matching entry applies.
+    #[serde(default)]
+    pub(crate) assign_colors: Vec<ParsedColorAssignment>,
+    /// The services that call this one. It then buckets their users, and gets their features. Applications must forward
+    /// the `baggage` header.
+    #[serde(default)]
+    pub(crate) behind: Vec<String>,
     /// What experiments and the rollout bucket. The first source with a value counts. Default: `mint`.
     #[serde(default)]
     #[schemars(with = "Vec<UnitSourceWord>")]
@@ -159,6 +166,18 @@ pub struct ParsedService {
     /// Warnings that `ombre validate` leaves out for this service.
     #[serde(default)]
     pub(crate) allow: Vec<Hint>,
+}
+
+/// A color for the requests of an audience, or of an experiment group.
+#[derive(Clone, Debug, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct ParsedColorAssignment {
+    /// The color.
+    pub(crate) color: String,
+    /// The audience that gets it.
+    pub(crate) audience: Option<RawAudience>,
+    /// The group that gets it, as `EXPERIMENT=GROUP`. Such a color never selects a slot or a candidate.
+    pub(crate) group: Option<String>,
 }
 
 /// A route: requests that belong to a service. The most specific route wins.

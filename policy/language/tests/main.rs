@@ -6,6 +6,7 @@ mod allocations;
 mod assign;
 mod audiences;
 mod bound;
+mod chains;
 mod combinations;
 mod diversions;
 mod docs;

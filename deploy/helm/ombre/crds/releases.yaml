@@ -68,12 +68,41 @@ spec:
                   - unstable_unit
                   type: string
                 type: array
+              assign_colors:
+                description: >-
+                  Colors for requests without one that the call chain maps. The first matching
+                  entry applies.
+                items:
+                  description: A color for the requests of an audience, or of an experiment group.
+                  properties:
+                    audience:
+                      description: The audience that gets it.
+                      x-kubernetes-preserve-unknown-fields: true
+                    color:
+                      description: The color.
+                      type: string
+                    group:
+                      description: >-
+                        The group that gets it, as `EXPERIMENT=GROUP`. Such a color never selects a
+                        slot or a candidate.
+                      type: string
+                  required:
+                  - color
+                  type: object
+                type: array
               audiences:
                 additionalProperties:
                   description: "An audience: the name of one of `audiences`, `crawlers`, or a condition."
                   x-kubernetes-preserve-unknown-fields: true
                 description: Named conditions on requests, for rules, the rollout and experiments.
                 type: object
+              behind:
+                description: |-
+                  The services that call this one. It then buckets their users, and gets their features. Applications must forward
+                  the `baggage` header.
+                items:
+                  type: string
+                type: array
               bind:
                 description: "With a mesh: the Services whose routing rules the Release takes. Without `routes`, defaults to that of the first version."
                 items:

@@ -1,7 +1,6 @@
 //! What `Vary` names in responses: every request header that may lead two users to different versions.
 
 use ombre_plan::plan::VaryPlan;
-use ombre_plan::share::Share;
 use ombre_plan::targeting::{Effect, Input};
 use ombre_plan::vocabulary::{ColorSource, UnitSource, VersionSource};
 
@@ -15,10 +14,21 @@ pub(super) fn names<'s>(service: &'s Service) -> VaryPlan {
         true => &service.units,
         false => &layer.unit,
     };
-    let mixing = service.layers.iter().filter(|layer| mixes(layer));
+    let mixing = service.layers.iter().filter(|layer| layer.mixes());
     let by_groups = mixing.flat_map(own);
     let mut always = Vec::from_iter(by_groups.filter_map(unit_header));
     let mut by_rollout = Vec::from_iter(service.units.iter().filter_map(unit_header));
+    let links = &service.chain.links;
+    if links.has_exclusion_behind {
+        always.extend(&by_rollout);
+    }
+    // A response to a request without a context must not be served to one that has it.
+    if !links.callers.is_empty() {
+        by_rollout.push("baggage");
+        if links.inherits_features || service.excludes_units() || !always.is_empty() {
+            always.push("baggage");
+        }
+    }
     let targeting = &service.audiences.targeting;
     for used in &targeting.uses {
         let names = if used.effect == Effect::Rollout {
@@ -51,24 +61,14 @@ fn unit_header(unit: &UnitSource) -> Option<&str> {
     }
 }
 
-/// Whether a layer treats requests differently. Those without a unit get the first group of its first experiment.
-fn mixes(layer: &Layer) -> bool {
-    let experiment = layer
-        .experiments
-        .first()
-        .filter(|it| it.share == Share::FULL);
-    let group = experiment.and_then(|it| it.groups.first());
-    group.is_none_or(|it| it.weight != Share::FULL)
-}
-
 fn list(service: &Service, deciding: Vec<&str>) -> String {
     if deciding.is_empty() {
         return String::new();
     }
     let versions = service.detect.iter().filter_map(VersionSource::header);
+    let has_colors = !service.colors.is_empty() || !service.chain.links.colors_behind.is_empty();
     // The tag is set behind any cache.
-    let decides =
-        |source: &&ColorSource| !service.colors.is_empty() && **source != ColorSource::Tag;
+    let decides = |source: &&ColorSource| has_colors && **source != ColorSource::Tag;
     let colors = service.color_sources.iter().filter(decides);
     let colors = colors.filter_map(ColorSource::header);
     let mut names: Vec<&str> = Vec::new();

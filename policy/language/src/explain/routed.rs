@@ -3,7 +3,7 @@
 use ombre_plan::active::PlanSnapshot;
 use ombre_plan::targeting::{Client, KnownClient};
 
-use super::{Explanation, Question, explain_for, step};
+use super::{Explanation, Question, calls, explain_for, step};
 
 /// A client whose request Envoy has routed.
 struct RoutedClient<'a> {
@@ -12,19 +12,41 @@ struct RoutedClient<'a> {
 }
 
 /// Explains a request whose route in Envoy leads to `cluster`. Without a cluster, a request that matches no route is
-/// taken for one of the bound service, if the policy has only one.
+/// taken for one of the bound service, if the policy has only one that is behind no other.
 pub fn explain_routed(
     plan: &PlanSnapshot,
     question: &Question,
     client: &KnownClient,
     cluster: Option<&str>,
 ) -> Explanation {
-    let explain = |cluster| explain_for(plan, question, &RoutedClient { client, cluster });
+    explain_visible(plan, question, client, cluster, &|_| true)
+}
+
+/// The same for a reader who may see only some of the services behind that of the request.
+pub fn explain_visible(
+    plan: &PlanSnapshot,
+    question: &Question,
+    client: &KnownClient,
+    cluster: Option<&str>,
+    is_visible: &dyn Fn(&str) -> bool,
+) -> Explanation {
+    let explain = |cluster| {
+        let client = RoutedClient { client, cluster };
+        let mut explanation = explain_for(plan, question, &client);
+        for (service, outcome) in calls::outcomes(plan, question, &client) {
+            if is_visible(&service) {
+                explanation.add_step("calls", format!("{service}: {outcome}"));
+            }
+        }
+        explanation
+    };
     let mut explanation = explain(cluster.unwrap_or_default());
     if explanation.decision != "pass" || !plan.binds_clusters() {
         return explanation;
     }
-    let mut bound = plan.bound_services();
+    let mut bound = plan
+        .bound_services()
+        .filter(|service| !plan.is_inner_service(&service.name));
     let only = bound.next().filter(|_| bound.next().is_none());
     let default = only.and_then(|service| service.versions.get(usize::from(service.default)));
     match (cluster, default) {

@@ -17,7 +17,7 @@ pub use checks::DEFAULT_PAYLOAD;
 use conditions::Conditions;
 pub(crate) use matchers::KnownMatchers;
 
-const MAX_RULES: usize = 64;
+pub(super) const MAX_RULES: usize = 64;
 
 /// The validated audiences of a service.
 #[derive(Clone, Debug, Default)]
@@ -58,7 +58,7 @@ impl Audiences {
         let limits = limits(at, raw, experiments, service);
         let mut conditions = Conditions::new(at, raw, files, known);
         let (mut uses, mut summaries) = (Vec::new(), Vec::new());
-        for written in rules.chain(limits) {
+        for written in rules.chain(limits).chain(colored(at, raw)) {
             let condition = conditions.audience(&written.at, written.audience, 0);
             let Some((condition, effect)) = condition.zip(written.effect) else {
                 continue;
@@ -103,6 +103,17 @@ impl Service {
     pub(crate) fn is_limited(&self) -> bool {
         let mut uses = self.audiences.targeting.uses.iter();
         uses.any(|used| used.effect == Effect::Rollout)
+    }
+
+    /// Whether a `never` rule reads the unit.
+    pub(crate) fn excludes_units(&self) -> bool {
+        let Targeting {
+            uses, conditions, ..
+        } = &self.audiences.targeting;
+        let exclusions = uses.iter().filter(|used| used.effect.never().is_some());
+        exclusions
+            .flat_map(|used| checks(conditions, used.condition))
+            .any(|check| check.input == Input::Unit)
     }
 
     /// Whether only a filter with audiences can run it. Earlier ones also let the last of several versions with one API
@@ -212,6 +223,26 @@ fn limits<'r, 'w>(
         Some(limit(at, raw.audience.as_ref()?, effect, &subject))
     });
     rollout.into_iter().chain(experiments).collect()
+}
+
+/// The audiences of `assign_colors`, in their order.
+fn colored<'r, 'w>(at: &Field<'r>, raw: &'w ParsedService) -> Vec<Written<'r, 'w>> {
+    let at = at.key("assign_colors");
+    let entries = at
+        .items(&raw.assign_colors)
+        .take(MAX_RULES)
+        .filter_map(|(at, entry)| {
+            Some(Written {
+                at: at.key("audience"),
+                audience: entry.audience.as_ref()?,
+                effect: Some(Effect::COLOR),
+                sentence: (
+                    format!("the color {} is assigned to", entry.color),
+                    String::new(),
+                ),
+            })
+        });
+    entries.collect()
 }
 
 fn url_units(service: &Service) -> Vec<UnitSource> {

@@ -69,6 +69,16 @@ pub(crate) struct Group {
 }
 
 impl Layer {
+    /// Whether a layer treats requests differently. Those without a unit get the first group of its first experiment.
+    pub(crate) fn mixes(&self) -> bool {
+        let experiment = self
+            .experiments
+            .first()
+            .filter(|it| it.share == Share::FULL);
+        let group = experiment.and_then(|it| it.groups.first());
+        group.is_none_or(|it| it.weight != Share::FULL)
+    }
+
     /// The key of this layer's slot table.
     pub(crate) fn table_key(&self) -> String {
         format!("layer:{}", self.salt)

@@ -11,6 +11,11 @@ const MAX_GROUP_BYTES: usize = 1024;
 
 /// The members without the braces: those of all layers go into one object.
 pub(crate) fn members(features: &BTreeMap<String, Feature>) -> String {
+    member_list(features).join(",")
+}
+
+/// Each feature as `"name":value`.
+pub(crate) fn member_list(features: &BTreeMap<String, Feature>) -> Vec<String> {
     let members = features.iter().map(|(name, value)| {
         let value = match value {
             Feature::Flag(flag) => flag.to_string(),
@@ -19,7 +24,7 @@ pub(crate) fn members(features: &BTreeMap<String, Feature>) -> String {
         };
         format!("{}:{value}", json_text(name))
     });
-    members.collect::<Vec<_>>().join(",")
+    members.collect()
 }
 
 /// Checks the names and the size of one group's features.

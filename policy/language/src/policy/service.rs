@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use ombre_plan::chain::Assignee;
 use ombre_plan::color::Color;
 use ombre_plan::monitoring::Takeover;
 use ombre_plan::plan::{SharedColorSource, VerificationPlan};
@@ -11,15 +12,17 @@ use ombre_plan::vocabulary::{
 
 use super::audience::{Audiences, KnownMatchers};
 use super::binding;
+use super::chain::Chain;
+use super::color_assignment;
 use super::degrade::Degrade;
-use super::experiment::{Experiment, Layer, check_features_size, layers, units};
+use super::experiment::{Experiment, Group, Layer, check_features_size, layers, units};
 use super::health::check_degrade_to;
 use super::hints;
 use super::mint::Mint;
 use super::names::KnownNames;
 use super::rollout::Rollout;
 use super::route::Route;
-use super::sources::{Headers, color_sources, shared_color, version_sources};
+use super::sources::{Headers, check_color, color_sources, version_sources};
 use super::token::verification;
 use super::version::{Version, check_lanes, find_version, versions};
 use crate::raw::{Hint, Metadata, Minors, ParsedService, RampMode, RawExperiment};
@@ -48,6 +51,8 @@ pub(crate) struct Service {
     pub(crate) colors: Vec<(String, u8)>,
     pub(crate) color_sources: Vec<ColorSource>,
     pub(crate) shared_color: Option<SharedColorSource>,
+    pub(crate) assignments: Vec<(Assignee, String)>,
+    pub(crate) chain: Chain,
     pub(crate) units: Vec<UnitSource>,
     pub(crate) mint: Mint,
     pub(crate) headers: Headers,
@@ -109,6 +114,14 @@ impl Service {
     /// The experiments of all layers.
     pub(crate) fn experiments(&self) -> impl Iterator<Item = &Experiment> {
         self.layers.iter().flat_map(|layer| &layer.experiments)
+    }
+
+    /// The groups of all experiments, each with its label `experiment=group`.
+    pub(crate) fn labelled_groups(&self) -> impl Iterator<Item = (String, &Group)> {
+        self.experiments().flat_map(|experiment| {
+            let groups = experiment.groups.iter();
+            groups.map(|group| (format!("{}={}", experiment.name, group.name), group))
+        })
     }
 
     /// The rollout that runs, or that the next build gets.
@@ -203,7 +216,9 @@ impl Service {
             on_unknown: raw.on_unknown,
             colors: colors(&at.key("colors"), raw),
             color_sources,
-            shared_color: shared_color(raw),
+            shared_color: None,
+            assignments: Vec::new(),
+            chain: Chain::validate(&at.key("behind"), raw),
             units,
             mint: Mint::validate(&at.key("mint"), &raw.mint),
             headers,
@@ -221,6 +236,8 @@ impl Service {
         };
         let (experiments, files) = (&included.experiments, included.files);
         service.audiences = Audiences::validate(at, raw, experiments, files, &service, matchers);
+        service.assignments =
+            color_assignment::validate(&at.key("assign_colors"), &raw.assign_colors, &service);
         check_degrade_to(&at.key("versions"), raw, &service);
         hints::check(at, raw, &service);
         service.conflicts = hints::conflicts(at, raw, &service);
@@ -231,12 +248,8 @@ impl Service {
 fn colors(at: &Field<'_>, raw: &ParsedService) -> Vec<(String, u8)> {
     let pairs = raw.colors.iter().filter_map(|(color, name)| {
         let at = at.key(color);
-        if Color::parse(color.as_bytes()).is_none() {
-            at.error(format!(
-                "`{color}` is not a color: use 1 to 32 of `a` to `z`, `0` to `9` and `-`"
-            ));
-        }
-        if color == Color::DEFAULT.as_str() {
+        check_color(&at, color);
+if color == Color::DEFAULT.as_str() {
             at.error(format!("requests without a color count as `{color}`: this entry would exclude all of them from the rollout and the experiments' versions; remove it"));
         }
         Some((color.clone(), find_version(&at, &raw.versions, name)?))

@@ -1,5 +1,6 @@
 //! Where requests carry versions and colors, and the headers that upstreams get.
 
+use ombre_plan::color::Color;
 use ombre_plan::plan::SharedColorSource;
 use ombre_plan::vocabulary::{ColorSource, MediaTypes, SentHeaders, VersionSource};
 
@@ -163,16 +164,36 @@ pub(crate) fn color_sources(
 
 /// `?color=`, which comes with the plain source `query`. It takes the service's colors, except those that a link such
 /// as `/shirts?color=blue` could contain.
-pub(crate) fn shared_color(service: &ParsedService) -> Option<SharedColorSource> {
-    let is_plain_query = |source: &RawColorSource| matches!(source, RawColorSource::Query);
-    let sources = service.color_sources.as_ref();
-    let reads_query = sources.is_none_or(|sources| sources.iter().any(is_plain_query));
-    let colors = service.colors.keys().filter(|name| !is_css_keyword(name));
-    let colors: Vec<String> = colors.cloned().collect();
-    (reads_query && !colors.is_empty()).then(|| SharedColorSource {
+pub(crate) fn shared_color<'c>(
+    colors: impl Iterator<Item = &'c String>,
+) -> Option<SharedColorSource> {
+    let colors = Vec::from_iter(colors.filter(|name| !is_css_keyword(name)).cloned());
+    (!colors.is_empty()).then(|| SharedColorSource {
         source: ColorSource::Query(SHARED_COLOR.to_owned()),
         colors,
     })
+}
+
+/// Whether a service has the plain source `query`.
+pub(super) fn reads_plain_query(service: &ParsedService) -> bool {
+    let is_plain_query = |source: &RawColorSource| matches!(source, RawColorSource::Query);
+    let sources = service.color_sources.as_ref();
+    sources.is_none_or(|sources| sources.iter().any(is_plain_query))
+}
+
+/// Says how a URL can carry a color that `?color=` ignores.
+pub(super) fn note_css_keyword<'c>(at: &Field<'_>, mut colors: impl Iterator<Item = &'c String>) {
+    if let Some(name) = colors.find(|name| is_css_keyword(name)) {
+        at.note(format!("`?{SHARED_COLOR}={name}` is ignored, because applications use CSS color names there: send `?{COLOR}={name}`"));
+    }
+}
+
+pub(super) fn check_color(at: &Field<'_>, color: &str) {
+    if Color::parse(color.as_bytes()).is_none() {
+        at.error(format!(
+            "`{color}` is not a color: use 1 to 32 of `a` to `z`, `0` to `9` and `-`"
+        ));
+    }
 }
 
 /// A traffic color has no `#` and no parenthesis, so only a keyword parses as a CSS color.

@@ -1,0 +1,66 @@
+//! Compiles a service's place in its call chain.
+
+use std::collections::{BTreeSet, HashMap};
+
+use ombre_plan::chain::{ChainPlan, ContextKey, GroupFeatures};
+use ombre_plan::plan::PlanBuilder;
+use ombre_plan::vocabulary::SentHeaders;
+
+use crate::policy::{Policy, Service, SlotTables, features};
+
+/// The linked services of a policy by name, each with its number.
+#[derive(Default)]
+pub(super) struct Chains<'p>(HashMap<&'p str, (u32, &'p Service)>);
+
+impl<'p> Chains<'p> {
+    pub(super) fn of(policy: &'p Policy) -> Self {
+        let linked = (0..)
+            .zip(&policy.services)
+            .filter(|(_, service)| service.chain.is_linked());
+        Self(
+            linked
+                .map(|(number, service)| (service.name.as_str(), (number, service)))
+                .collect(),
+        )
+    }
+
+    /// Call it before the service is added. A key is part of its issuer, so a plan without that service lacks it.
+    pub(super) fn add(&self, plan: &mut PlanBuilder, service: &Service, slots: &SlotTables) {
+        if !service.chain.is_linked() && service.assignments.is_empty() {
+            return;
+        }
+        let links = &service.chain.links;
+        let is_caller = !links.callees.is_empty() || links.callers.contains(&service.name);
+        let secret = slots
+            .secret
+            .filter(|_| is_caller && service.headers.sent == SentHeaders::All);
+        let list = |colors: &BTreeSet<String>| colors.iter().cloned().collect();
+
+        let mut chain = ChainPlan::default();
+        chain.key = secret.map(|secret| ContextKey::derive(secret, &service.name));
+        chain.callers = self.numbers(&links.callers, |_| true);
+        chain.callees = self.numbers(&links.callees, |_| true);
+        chain.releasing_callees = self.numbers(&links.callees, |callee| callee.rollout.is_some());
+        chain.has_experiment_behind = links.has_experiment_behind;
+        chain.excludes_units = service.excludes_units() || links.has_exclusion_behind;
+        chain.features = service
+            .labelled_groups()
+            .map(|(label, group)| {
+                GroupFeatures::new(&label, features::member_list(&group.features))
+            })
+            .collect();
+        chain.assignments.clone_from(&service.assignments);
+        chain.mapped_colors = list(&links.mapped_colors);
+        chain.audience_colors = list(&links.audience_colors);
+        chain.group_colors = list(&links.group_colors);
+        plan.chain(chain);
+    }
+
+    fn numbers(&self, names: &[String], is_wanted: fn(&Service) -> bool) -> Vec<u32> {
+        let services = names.iter().filter_map(|name| self.0.get(name.as_str()));
+        services
+            .filter(|(_, service)| is_wanted(service))
+            .map(|(number, _)| *number)
+            .collect()
+    }
+}
