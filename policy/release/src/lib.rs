@@ -17,6 +17,7 @@ pub mod health;
 mod jitter;
 pub mod jobs;
 pub mod judge;
+pub mod lane;
 pub mod machine;
 pub mod ppm;
 pub mod samples;
