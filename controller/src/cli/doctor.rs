@@ -58,7 +58,7 @@ struct Checkup {
 /// Checks everything that answers.
 pub fn run(args: &DoctorArgs, output: OutputFormat) -> anyhow::Result<Ended> {
     let mut checkup = Checkup::default();
-    let known = controller(args, &mut checkup);
+    let (known, connected) = controller(args, &mut checkup);
     if args.envoy_admins.is_empty() {
         checkup.skipped.push(
             "Envoy's configuration (pass `--envoy-admin http://127.0.0.1:9901` to check it)"
@@ -71,7 +71,9 @@ pub fn run(args: &DoctorArgs, output: OutputFormat) -> anyhow::Result<Ended> {
     let mut notes = Notes::default();
     let needless = notes_on_homes(args, &known);
     for admin in &args.envoy_admins {
-        let found = runtime.block_on(checkup::check(&client, admin, &known, &mut files));
+        let found = runtime.block_on(checkup::check(
+            &client, admin, &known, &connected, &mut files,
+        ));
         let admin = shown(admin);
         if found.faults.is_empty() {
             checkup
@@ -138,15 +140,15 @@ fn text(checkup: &Checkup) -> String {
         .join("\n")
 }
 
-/// Asks the controller what is wrong, and what it knows.
-fn controller(args: &DoctorArgs, checkup: &mut Checkup) -> Known {
+/// Asks the controller what is wrong, what it knows, and which Envoys it serves.
+fn controller(args: &DoctorArgs, checkup: &mut Checkup) -> (Known, Vec<String>) {
     let asked = ControllerClient::new(&args.at);
     let asked = asked.and_then(|client| Ok((client.status()?, client.services()?)));
     let (status, services) = match asked {
         Ok(answers) => answers,
         Err(error) => {
             checkup.mend.push(format!("the controller: {error:#}"));
-            return Known::default();
+            return Default::default();
         }
     };
     let before = checkup.mend.len();
@@ -161,11 +163,12 @@ fn controller(args: &DoctorArgs, checkup: &mut Checkup) -> Known {
                 .to_owned(),
         );
     }
-    if !status
+    let serving = status
         .envoys
         .iter()
-        .any(|it| it.presence == Presence::Serving)
-    {
+        .filter(|it| it.presence == Presence::Serving);
+    let connected = Vec::from_iter(serving.map(|envoy| envoy.name.clone()));
+    if connected.is_empty() {
         checkup.mend.push(NO_ENVOY.to_owned());
     }
     checkup.mend.extend(clocks::of_controller(&status));
@@ -179,7 +182,10 @@ fn controller(args: &DoctorArgs, checkup: &mut Checkup) -> Known {
     let read = status.envoys.iter().filter(|envoy| envoy.has_statistics);
     let read = read.map(|envoy| envoy.name.clone()).collect();
     let policy = status.view.policy.map(|policy| policy.services);
-    known(policy.unwrap_or_default(), &services, read)
+    (
+        known(policy.unwrap_or_default(), &services, read),
+        connected,
+    )
 }
 
 fn known(services: Vec<Service>, releases: &Services, read: Vec<String>) -> Known {

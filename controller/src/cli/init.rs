@@ -5,13 +5,14 @@
 
 mod args;
 mod draft;
+mod joining;
 mod mesh;
 mod previous;
 mod report;
 
 use std::path::{Path, PathBuf};
 
-use anyhow::ensure;
+use anyhow::{anyhow, ensure};
 use clap::parser::ValueSource;
 use clap::{ArgMatches, FromArgMatches};
 use ombre_envoy::flags::Flags;
@@ -62,7 +63,7 @@ fn run_with(args: &InitArgs, options: &Options, output: OutputFormat) -> anyhow:
             .or(beside)
             .unwrap_or(Path::new(".")),
     )?;
-    let typed = typed_flags(args, options, &directory);
+    let mut typed = typed_flags(args, options, &directory);
     let flags = typed.over(&directory.flags);
     let envoy_dir = flags.envoy_dir.as_deref();
     ensure!(
@@ -86,6 +87,8 @@ fn run_with(args: &InitArgs, options: &Options, output: OutputFormat) -> anyhow:
         "with --envoy-dir, the output has to be beside the files that `{}` refers to: omit the output directory",
         given.name
     );
+    joining::complete_flags(&directory, &given, &mut typed);
+    let other_envoy = joining::other_envoy(&directory, &given);
     let previous = Previous::find(&mut directory, &given, &typed);
     let has_ombre = Model::of(&given.configuration).has_filter();
     directory.flags.twins &= !args.convert;
@@ -97,7 +100,12 @@ fn run_with(args: &InitArgs, options: &Options, output: OutputFormat) -> anyhow:
         directory.flags.convert = has_ombre && (args.convert || flags.convert);
     }
     let generator = Generator::new(args, options, &directory, previous.secret()?)?;
-    let mut draft = previous.choose(&generator, &given)?;
+    let mut draft = previous
+        .choose(&generator, &given)
+        .map_err(|error| match other_envoy {
+            Some(advice) => anyhow!("{error:#}. {advice}"),
+            None => error,
+        })?;
     previous.protect(&generator, &mut draft)?;
     report::finish(&generator, draft, output)
 }

@@ -1,7 +1,10 @@
 //! What one Envoy says at its admin address.
 
 use ombre_envoy::check::{Findings, Known};
+use ombre_envoy::configuration::Configuration;
 use ombre_envoy::document::Part;
+use ombre_envoy::installation::Installation;
+use ombre_envoy::model::Model;
 use reqwest::{Client, Url};
 use serde_json::Value;
 
@@ -22,10 +25,12 @@ const REQUESTS: &str = "upstream_rq_completed";
 const LATENCY: &str = "upstream_rq_time";
 const CLASSES: &str = "upstream_rq_2xx to upstream_rq_5xx for some of its responses";
 
+/// `connected` has the `node.id` of each Envoy that the controller serves.
 pub(crate) async fn check(
     client: &Client,
     admin: &Url,
     known: &Known,
+    connected: &[String],
     files: &mut Inspection,
 ) -> Findings {
     let ask = async |path: &str| get(client, admin_endpoint(admin, path), SIZE_LIMIT).await;
@@ -39,7 +44,21 @@ pub(crate) async fn check(
         }
     };
     files.add(&dump);
+    let configuration = Configuration::of_dump(&dump);
+    let model = Model::of(&configuration);
+    let known = &known.served_by(&model);
     let mut found = Findings::of_dump(&dump, known);
+    // If none is connected, the controller's own check says so.
+    if !connected.is_empty()
+        && model.controller().is_some()
+        && let Ok(statistics) = ask("/stats").await
+    {
+        found.faults.extend(disconnected(
+            &model,
+            &String::from_utf8_lossy(&statistics),
+            connected,
+        ));
+    }
     if found.needs_statistics
         && let Ok(statistics) = ask("/stats").await
     {
@@ -52,6 +71,29 @@ pub(crate) async fn check(
     }
     found.faults.extend(clocks::of_envoy(client, admin).await);
     found
+}
+
+/// Several Envoys may have one `node.id`, so its own statistics count too.
+fn disconnected(model: &Model<'_>, statistics: &str, connected: &[String]) -> Option<String> {
+    let idle = format!(
+        "cluster.{}.upstream_cx_active: 0",
+        stat_name(&model.controller_name())
+    );
+    let node = model
+        .bootstrap
+        .text("node.id")
+        .filter(|node| !node.is_empty());
+    let is_unknown = node.is_some_and(|node| connected.iter().all(|name| name != node));
+    if !is_unknown && !statistics.lines().any(|line| line == idle) {
+        return None;
+    }
+    let fix = match Installation::default().keeping(model).socket.as_str() {
+        "" => "check the address and credentials of the controller's cluster".to_owned(),
+        socket => format!(
+            "it uses the socket `{socket}`; run `ombre init` with the controller's --policy and --local-socket, and restart Envoy"
+        ),
+    };
+    Some(format!("it is not connected to this controller: {fix}"))
 }
 
 /// The clusters whose statistics `stats_config` leaves out.

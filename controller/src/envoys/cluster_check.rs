@@ -150,9 +150,10 @@ impl PolicyCheck for ClusterCheck {
         let asked: Vec<_> = self.admins.iter().map(|admin| self.known(admin)).collect();
         let answers: Vec<_> = stream::iter(asked).buffered(AT_ONCE).collect().await;
         let mut problems = Vec::new();
+        let served = services_with_an_envoy(policy, &answers);
         for (admin, answer) in self.admins.iter().zip(answers) {
             match answer {
-                Ok(known) => problems.extend(missing(policy, &known, admin)),
+                Ok(known) => problems.extend(missing(policy, &known, &served, admin)),
                 Err(error) => {
                     let admin = shown(admin);
                     if !UNREACHABLE.pass(&admin) {
@@ -170,13 +171,43 @@ impl PolicyCheck for ClusterCheck {
     }
 }
 
-fn missing(policy: &Policy, known: &BTreeSet<String>, admin: &Url) -> Vec<Problem> {
+/// An Envoy that does not answer may serve any of them.
+fn services_with_an_envoy<'p>(
+    policy: &'p Policy,
+    answers: &[Result<BTreeSet<String>, AdminError>],
+) -> BTreeSet<&'p str> {
+    let has = |cluster: &str| {
+        answers.iter().any(|answer| {
+            answer
+                .as_ref()
+                .map_or(true, |known| known.contains(cluster))
+        })
+    };
+    let served = policy.serving().filter(|(.., cluster)| has(cluster));
+    served.map(|(service, ..)| service).collect()
+}
+
+/// A bound service takes no request of an Envoy that has none of its clusters, so another Envoy may serve it.
+fn missing(
+    policy: &Policy,
+    known: &BTreeSet<String>,
+    served: &BTreeSet<&str>,
+    admin: &Url,
+) -> Vec<Problem> {
     let admin = shown(admin);
-    policy
-        .named_clusters()
-        .filter(|(_, _, cluster)| !known.contains(*cluster))
-        .map(|(file, path, cluster)| {
-            let message = format!("the Envoy at {admin} has no cluster `{cluster}`; add it there first, or correct the name");
+    let unbound_here = policy.bindings().filter(|(service, bind)| {
+        served.contains(service) && !bind.iter().any(|cluster| known.contains(cluster))
+    });
+    let mut elsewhere = BTreeSet::from_iter(unbound_here.map(|(service, _)| service));
+    for (service, ..) in policy
+        .serving()
+        .filter(|(.., cluster)| known.contains(*cluster))
+    {
+        elsewhere.remove(service);
+    }
+    policy.named_clusters().zip(policy.serving())
+ .filter(|(_, (service, _, cluster))| !known.contains(*cluster) && !elsewhere.contains(service))
+ .map(|((file, path, cluster), _)| { let message = format!("the Envoy at {admin} has no cluster `{cluster}`; add it there first, or correct the name");
             Problem::of_field(file, path.to_owned(), message)
         })
         .collect()

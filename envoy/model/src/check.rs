@@ -83,6 +83,36 @@ pub struct Findings {
     pub needs_statistics: bool,
 }
 
+impl Known {
+    /// The part that concerns one Envoy. A bound service of which it has no cluster belongs to another one, unless that
+    /// would leave it none.
+    #[must_use]
+    pub fn served_by(&self, model: &Model<'_>) -> Self {
+        let is_own = |Service { target, .. }: &Service| {
+            !target.is_bound()
+                || target
+                    .versions
+                    .iter()
+                    .chain(&target.bind)
+                    .any(|cluster| model.may_have(cluster))
+        };
+        let has_any = self.services.iter().any(is_own);
+        let (services, foreign): (Vec<_>, Vec<_>) = self
+            .services
+            .iter()
+            .cloned()
+            .partition(|service| !has_any || is_own(service));
+        let mut serving = self.serving.clone();
+        serving.retain(|cluster| !foreign.iter().any(|service| service.target.has(cluster)));
+        Self {
+            services,
+            serving,
+            read: self.read.clone(),
+            ..*self
+        }
+    }
+}
+
 impl Findings {
     /// Checks the answer of `/config_dump`.
     pub fn of_dump(dump: &Value, known: &Known) -> Self {

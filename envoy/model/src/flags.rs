@@ -128,6 +128,11 @@ impl Flags {
         self.canary.iter().map(|flag| split(flag).0)
     }
 
+    /// Names for an Envoy that shares its controller with others, one for each of its canaries.
+    pub fn derived_nodes(&self) -> impl Iterator<Item = String> {
+        self.homes().map(|home| format!("{home}-envoy"))
+    }
+
     /// The addresses of a cluster's canary.
     pub(crate) fn hosts(&self, home: &str) -> Result<Vec<(String, u16)>, FlagError> {
         let own = self.canary.iter().filter(|flag| split(flag).0 == home);

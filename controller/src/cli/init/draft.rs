@@ -120,17 +120,21 @@ impl<'g> Generator<'g> {
             Adoption::update(&configuration, &installation, &existing)
         };
         adoption.notes.extend(notes);
+        if !flags.statistics && policy.lanes().next().is_some() {
+            adoption.notes.push("`on_no_hosts` needs Envoy's statistics: pass --statistics, or run `ombre serve` with --envoy-admin".to_owned());
+        }
         let routes = adoption.complete(&source.configuration, &existing);
         adoption.skip_unmanaged(&self.directory.flags, &existing);
         let changed = replaced(&files, &adoption.edited_policies)
             .into_iter()
             .filter(|file| !self.files.contains(file));
         Ok(Draft {
-            routes,
             releasable: policy
                 .with_slots()
                 .map(|(name, _)| name.to_owned())
+                .filter(|name| routes.is_empty() || routes.contains_key(name))
                 .collect(),
+            routes,
             others: changed
                 .map(|file| NewFile::replacing(file.name.into(), file.text))
                 .collect(),

@@ -31,7 +31,15 @@ pub(super) fn finish(
         args, directory, ..
     } = generator;
     let is_update = directory.output().exists();
-    let needs_restart = draft.copies.files.iter().any(|file| !file.is_there());
+    // Envoy watches the files of its dynamic resources, but not its bootstrap.
+    let (bootstrap, watched): (Vec<_>, Vec<_>) = draft
+        .copies
+        .files
+        .iter()
+        .filter(|file| !file.is_there())
+        .partition(|file| file.path == Path::new(&draft.envoy));
+    let needs_restart = !bootstrap.is_empty() || args.remove && !watched.is_empty();
+    let is_reloaded = !watched.is_empty();
     let [filter, dynamic] =
         ["ombre.wasm", "ombre-dynamic.yaml"].map(|name| directory.path.join(name));
     let mut files = std::mem::take(&mut draft.others);
@@ -59,6 +67,11 @@ pub(super) fn finish(
     } else {
         Vec::new()
     };
+    if is_reloaded && !needs_restart {
+        draft
+            .notes
+            .push("Envoy reloads the changed files by itself".to_owned());
+    }
     write(&files)?;
 
     let models = [&draft.copies.source.configuration, &draft.result].map(Model::of);

@@ -69,10 +69,9 @@ impl<'c> Adoption<'c> {
     /// After [`Self::remove`], removes what `--canary` and `--api-version` have added, except for a cluster with the promoted build.
     pub fn remove_canaries(&mut self, flags: &Flags) {
         let model = Model::of(&self.after);
-        let node = model
-            .bootstrap
-            .get("node.id")
-            .filter(|id| id.value == LOCAL_NODE);
+        let node = model.bootstrap.get("node.id").filter(|id| {
+            id.value == LOCAL_NODE || flags.derived_nodes().any(|name| *id.value == name)
+        });
         let mut edits = Edit::remove_from(&model.bootstrap, "node", node.as_slice());
         let versions = ApiVersion::all(flags).unwrap_or_default();
         let canaries = flags

@@ -27,6 +27,8 @@ pub struct Summary {
     specifiers: BTreeSet<(String, BTreeSet<String>)>,
     /// Whether routes to no service skip the filter.
     has_marks: bool,
+    /// Whether Envoy reloads its routes, because the bootstrap has none.
+    has_dynamic_routes: bool,
 }
 
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -56,7 +58,11 @@ impl Summary {
 
     /// A sentence for each edit of the policy that needs another run of `ombre init`.
     pub fn outdated(&self, policy: &Policy) -> Vec<String> {
-        let fix = "run `ombre init`, and restart Envoy";
+        let fix = if self.has_dynamic_routes {
+            "run `ombre init`"
+        } else {
+            "run `ombre init`, and restart Envoy"
+        };
         let bindings = BTreeMap::from_iter(policy.bindings());
         let unreachable = policy.serving().filter_map(|(service, version, cluster)| {
             let bound = bindings.get(service)?;
@@ -138,6 +144,11 @@ impl Summary {
         Self {
             specifiers: specifiers.collect(),
             has_marks: unmanaged::has_marks(model),
+            has_dynamic_routes: !model
+                .bootstrap
+                .descendants()
+                .iter()
+                .any(|part| part.has("route_config")),
             unsafe_rescues: tables.flat_map(|it| unsafe_rescues(model, it)).collect(),
             fallbacks: fallbacks.collect(),
             defaults: defaults.map(str::to_owned).collect(),
