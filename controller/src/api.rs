@@ -5,6 +5,7 @@ pub mod audit;
 mod auth;
 pub mod body;
 mod builds;
+mod chains;
 mod command_preview;
 pub mod commands;
 mod console;

@@ -121,6 +121,9 @@ pub struct Envoy {
     /// The number of the newest poll that it has sent. Filters of earlier releases have none.
     #[serde(skip)]
     sequence: Option<u64>,
+    /// Whether its filter would ignore `behind` and `assign_colors`.
+    #[serde(skip)]
+    predates_chains: bool,
     /// The number of its pending polls.
     #[serde(skip)]
     waiting: usize,
@@ -312,6 +315,7 @@ impl Envoy {
             switches: None,
             filter: None,
             sequence: None,
+            predates_chains: false,
             rejected: None,
             entry: EntryReport::default(),
             first_seen: now,

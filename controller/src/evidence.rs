@@ -1,6 +1,7 @@
 //! What is known of the traffic: the outcomes that filters report, the statistics that Envoys push or that their admin
 //! addresses or a Prometheus have, and the values of guardrails. Nothing here decides.
 
+pub(crate) mod chains;
 pub(crate) mod cluster_traffic;
 pub mod collector;
 pub mod guardrails;
@@ -8,6 +9,7 @@ pub mod outcomes;
 mod prometheus;
 pub(crate) mod samples;
 pub(crate) mod source;
+pub(crate) mod split;
 pub(crate) mod statistics;
 mod totals;
 pub(crate) mod unseen;

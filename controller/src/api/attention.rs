@@ -8,6 +8,7 @@ mod traffic;
 pub(super) use ombre_api::messages::Attention;
 
 use ombre_kubernetes::names::DOCUMENTS;
+use ombre_language::decisions::Lane;
 use ombre_language::policy::SyncTarget;
 use ombre_release::duration::Millis;
 use strum::VariantArray;
@@ -45,6 +46,7 @@ pub(super) fn all(app: &App, principal: &Principal, envoys: &[EnvoyView]) -> Vec
             slots,
             snapshot.release(service),
             trial,
+            app.releases.failing_callee(service).as_deref(),
             app.releases.now(),
         );
         found.extend(of_service(service, need.as_slice()));
@@ -60,6 +62,9 @@ pub(super) fn all(app: &App, principal: &Principal, envoys: &[EnvoyView]) -> Vec
             .iter()
             .flat_map(|it| skipped(app, it, &snapshot, principal)),
     );
+    if !envoys.is_empty() && !snapshot.has_statistics() {
+        found.extend(active.iter().flat_map(|it| blind_lanes(it, principal)));
+    }
     // These name files and clusters of any service.
     if principal.services.are_all() {
         found.extend(installation::all(app, active));
@@ -159,6 +164,15 @@ fn skipped(
     let own = traffic.filter(|(service, _)| principal.services.contain(service));
     let skipped = own.filter_map(|(service, traffic)| requests.skipped(service, &traffic));
     skipped.collect()
+}
+
+fn blind_lanes(active: &ActivePolicy, principal: &Principal) -> Vec<Attention> {
+    let lanes = active.compiled.policy.lanes();
+    let own = lanes.filter(|lane| principal.services.contain(lane.service));
+    let needs = own.map(|Lane { service, version, .. }| {
+  let text = format!("{service}: `on_no_hosts` has no effect for {version}, because no Envoy's statistics are read: run `ombre init --statistics`, or `ombre serve --envoy-admin`");
+  Attention::new(service, text) });
+    needs.collect()
 }
 
 /// Warnings stand here until they are gone: the log has them only once.

@@ -139,11 +139,17 @@ async fn view(app: &App, principal: &Principal, name: &str) -> Result<BuildsStat
     status.release_seconds = release_time.map(|it| it.get() / 1000);
 
     let trial = app.releases.stable_trial(name);
+    let failing_callee = app.releases.failing_callee(name);
     let now = app.releases.now();
 
-    status
-        .warnings
-        .extend(slots_need(name, &slots, release, trial, now));
+    status.warnings.extend(slots_need(
+        name,
+        &slots,
+        release,
+        trial,
+        failing_callee.as_deref(),
+        now,
+    ));
     status.warnings.extend(behind(&envoys, slots.swapped, &[Presence::Left]).map(|names| format!("these Envoys have disconnected, and may send users to {} if they still run: {names}", slots.spare.name)));
     Ok(status)
 }

@@ -6,7 +6,7 @@ use axum::body::Bytes;
 use axum::extract::State;
 use axum::extract::rejection::BytesRejection;
 use axum::{Extension, Json};
-use ombre_language::explain::{Explanation, Question, explain_routed, read_trace};
+use ombre_language::explain::{Explanation, Question, explain_visible, read_trace};
 use ombre_plan::active::{ActivePlan, ApplyError};
 use ombre_plan::document::{Kind, seal};
 use ombre_plan::targeting::KnownClient;
@@ -46,6 +46,7 @@ struct Asked {
     question: Question,
     client: KnownClient,
     cluster: Option<String>,
+    principal: Arc<Principal>,
 }
 
 /// `POST /v1/explain/trace`. The answer has only what the trace has, so any service may be in it.
@@ -75,6 +76,7 @@ pub async fn explain(
             question,
             client: request.client()?,
             cluster: request.cluster.clone(),
+            principal: Arc::clone(&principal),
         })
     });
     let question = question.map_err(|error| ApiError::bad_request(error.to_string()))?;
@@ -139,10 +141,11 @@ fn answer(policy: &[u8], asked: &Asked) -> Result<Explanation, ApplyError> {
     let mut active = ActivePlan::default();
     active.apply(policy)?;
 
-    Ok(explain_routed(
+    Ok(explain_visible(
         active.snapshot(),
         &asked.question,
         &asked.client,
         asked.cluster.as_deref(),
+        &|service| asked.principal.services.contain(service),
     ))
 }

@@ -12,6 +12,7 @@ use serde::Serialize;
 use utoipa::ToSchema;
 
 use super::attention::{self, Attention};
+use super::chains::{self, ChainService};
 use super::envoy_views::EnvoyView;
 use super::{App, builds};
 use crate::access::Principal;
@@ -34,6 +35,9 @@ pub(super) struct FleetView {
     /// `needs_person` too.
     #[schema(required = false)]
     health: Vec<ServiceHealth>,
+    /// The services in call chains.
+    #[schema(required = false)]
+    chains: Vec<ChainService>,
 }
 
 /// Some fields of `ServiceView`.
@@ -91,6 +95,9 @@ pub(super) async fn get(
         &EnvoyView::all(&app, &principal),
     ));
     Json(FleetView {
+        chains: active
+            .as_ref()
+            .map_or_else(Vec::new, |active| chains::all(active, &principal)),
         health,
         slots: slots.collect(),
         has_begun: snapshot.has_begun,

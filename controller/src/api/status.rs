@@ -19,7 +19,6 @@ use super::envoy_views::EnvoyView;
 use crate::access::Principal;
 use crate::clock::wall;
 use crate::envoys::route_versions::RouteVersions;
-use crate::evidence::source::SourceKind;
 use crate::policies::overrides;
 use crate::policies::publish::{ActivePolicy, RejectedFile};
 use crate::releases::{Detail, ReleaseSnapshot};
@@ -157,11 +156,7 @@ fn lanes<'a>(
             serving.filter(|_| lane.falls_back(&active.deciders.hostless_clusters))
         {
             format!("{version} has no host, so {serving} serves its requests")
-        } else if snapshot
-            .sources
-            .iter()
-            .all(|source| source.envoys == 0 || source.kind() == SourceKind::Filter)
-        {
+        } else if !snapshot.has_statistics() {
             format!(
                 "{version} cannot fall back, because no Envoy's statistics are read: use `ombre serve --envoy-admin`"
             )

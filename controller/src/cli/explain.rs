@@ -10,6 +10,7 @@ use ombre_language::policy::SlotTables;
 use ombre_plan::active::ActivePlan;
 use ombre_plan::decisions::DecisionTable;
 use ombre_plan::document::Revision;
+use ombre_plan::experiments::UnitKey;
 use ombre_release::duration::Moment;
 use reqwest::Url;
 use serde_json::{Map, Value};
@@ -108,10 +109,12 @@ pub fn run(args: &ExplainArgs, output: OutputFormat) -> anyhow::Result<()> {
         let answer: Described<Value> = typed(answer.post("/v1/explain", &request))?;
         return output.print(&answer.subject, answer.text);
     }
-    let slots = match &args.state_dir {
+    let mut slots = match &args.state_dir {
         Some(dir) => Store::open_read_only(dir)?.load()?.slots,
         None => SlotTables::default(),
     };
+    // Any key carries the user along a call chain, since no Envoy gets this plan.
+    slots.secret.get_or_insert(UnitKey::new([0; 16]));
     let compiled = Compiled::from_files(&args.policies, &slots)?;
     let mut active = ActivePlan::default();
     active.replace(compiled.plan, Revision::default(), DecisionTable::default());

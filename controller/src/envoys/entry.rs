@@ -67,31 +67,36 @@ impl Envoy {
 impl Envoys {
     /// The path rewrites of a policy, if an Envoy that serves cannot follow them.
     pub(crate) fn refused_rewrites(&self, policy: &Policy) -> Vec<Problem> {
-        self.refused(policy, Policy::rewrites_refused_by, |it| it.routes_by_match)
+        self.refused(policy, Policy::rewrites_refused_by, |envoy| {
+            envoy.entry.routes_by_match
+        })
     }
 
     /// The services that the filter of an Envoy that serves is too old for.
     pub(crate) fn too_new(&self, policy: &Policy) -> Vec<Problem> {
-        let audiences = self.refused(policy, Policy::audiences_refused_by, |report| {
-            report.predates_audiences
+        let audiences = self.refused(policy, Policy::audiences_refused_by, |envoy| {
+            envoy.entry.predates_audiences
         });
-        let bindings = self.refused(policy, Policy::bindings_refused_by, |report| {
-            report.predates_bindings
+        let bindings = self.refused(policy, Policy::bindings_refused_by, |envoy| {
+            envoy.entry.predates_bindings
         });
-        [audiences, bindings].concat()
+        let chains = self.refused(policy, Policy::chains_refused_by, |envoy| {
+            envoy.predates_chains
+        });
+        [audiences, bindings, chains].concat()
     }
 
     fn refused(
         &self,
         policy: &Policy,
         problems: fn(&Policy, &str) -> Vec<Problem>,
-        refuses: fn(&EntryReport) -> bool,
+        refuses: fn(&Envoy) -> bool,
     ) -> Vec<Problem> {
         // Most policies have nothing to refuse, and listing the Envoys copies all of them.
         if problems(policy, "").is_empty() {
             return Vec::new();
         }
-        let refusing = self.live().into_iter().find(|it| refuses(&it.entry));
+        let refusing = self.live().into_iter().find(refuses);
         refusing.map_or_else(Vec::new, |it| problems(policy, &it.id.name))
     }
 }

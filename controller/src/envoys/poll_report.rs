@@ -30,6 +30,7 @@ impl Envoy {
         self.rejected = header("x-ombre-rejected").and_then(|text| text.parse().ok());
         self.switches = text(headers, "x-ombre-switches", LONGEST_SWITCHES).map(str::to_owned);
         self.entry = EntryReport::of(headers);
+        self.predates_chains = !headers.contains_key("x-ombre-chains");
         self.filter = header("x-ombre-filter").unwrap_or("wasm").parse().ok();
     }
 }

@@ -3,10 +3,12 @@
 
 mod envoys;
 mod inbox;
+mod lanes;
 mod reporters;
 mod rows;
 
 pub use inbox::OutcomeInbox;
+pub(super) use lanes::{LaneEvidence, LaneTallies, append};
 pub(crate) use reporters::Reported;
 pub(super) use reporters::Reporters;
 pub(super) use rows::ReleaseTallies;

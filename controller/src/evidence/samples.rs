@@ -9,8 +9,9 @@ use ombre_release::fleet::{Member, ReleaseSamples, ReleaseSpec, Samples};
 use ombre_release::samples::{CoverageMerge, Outcomes, Sample};
 use ombre_release::settings::EvidenceSource;
 
+use super::chains::ChainMonitor;
 use super::collector::Collected;
-use super::outcomes::ReleaseTallies;
+use super::outcomes::{LaneEvidence, LaneTallies, ReleaseTallies, append};
 use super::statistics::{ReleaseStatistics, envoys_serving};
 use super::totals::Coverage;
 
@@ -25,6 +26,7 @@ pub(crate) struct ReleaseCounters {
     elsewhere: ReleaseTallies,
     diverted: ReleaseTallies,
     sampled: ReleaseTallies,
+    lanes: LaneTallies,
     due: Moment,
 }
 
@@ -35,6 +37,7 @@ impl ReleaseCounters {
         &mut self,
         (service, member): (&str, &Member),
         collected: &Collected,
+        chains: &ChainMonitor,
         all: &mut Samples,
         now: Moment,
     ) {
@@ -56,13 +59,22 @@ impl ReleaseCounters {
         let evidence = &spec.settings.evidence;
         let judged = reported.filter(|_| evidence.source == EvidenceSource::Filter);
         let is_due = now.after(Millis::new(evidence.interval.get() / EARLY)) >= self.due;
+        if let Some(reported) = judged {
+            self.lanes.add(service, spec, reported);
+        }
+        let lanes = if is_due && !all.early {
+            self.lanes
+                .take(member, |color| chains.lane_facts(service, color), now)
+        } else {
+            LaneEvidence::default()
+        };
         let details = judged
             .filter(|_| all.early || is_due)
-            .and_then(|_| self.tallies.details(spec));
+            .and_then(|_| lanes.complete(self.tallies.details(spec)));
         all.details
             .extend(details.map(|details| (service.to_owned(), details)));
         let mut take = |counters: &mut Self| {
-            let taken = counters.since_last(spec, collected, judged.is_some());
+            let taken = counters.since_last(spec, collected, judged.is_some(), &lanes.totals);
             if reported.is_some() && judged.is_none() {
                 let unjudged = std::mem::take(&mut counters.tallies).into_outcomes(spec);
                 all.unjudged.insert(service.to_owned(), unjudged);
@@ -84,7 +96,8 @@ impl ReleaseCounters {
             if !diverted.stable.is_empty() {
                 all.diverted.insert(service.to_owned(), diverted.stable);
             }
-            let sampled = std::mem::take(&mut self.sampled).into_outcomes(spec);
+            let mut sampled = std::mem::take(&mut self.sampled).into_outcomes(spec);
+            append(&mut sampled, &lanes.sample);
             if judged.is_some() && sampled != Outcomes::default() {
                 all.set_sample(service, sampled);
             }
@@ -113,7 +126,9 @@ impl ReleaseCounters {
             self.tallies
                 .add_named(service, spec, reported, str::to_owned);
         }
-        self.since_last(spec, collected, true).0.stable
+        self.since_last(spec, collected, true, &Outcomes::default())
+            .0
+            .stable
     }
 
     /// What Envoy's statistics cannot show of the release, and how to change that.
@@ -127,6 +142,7 @@ impl ReleaseCounters {
         spec: &ReleaseSpec,
         collected: &Collected,
         uses_reports: bool,
+        of_lanes: &Outcomes,
     ) -> (ReleaseSamples, Option<Outcomes>) {
         let (Some(reported), true) = (&collected.reported, uses_reports) else {
             return (self.statistics.tick(spec, &collected.scrapes), None);
@@ -137,7 +153,8 @@ impl ReleaseCounters {
             by_statistics: envoys_serving(spec, &collected.unreported),
             needed: spec.settings.evidence.coverage,
         };
-        let outcomes = std::mem::take(&mut self.tallies).into_outcomes(spec);
+        let mut outcomes = std::mem::take(&mut self.tallies).into_outcomes(spec);
+        append(&mut outcomes, of_lanes);
         let mut totals = self.statistics.tick(spec, &collected.unreported);
         coverage.add(&mut totals, &outcomes);
         (totals, Some(outcomes))

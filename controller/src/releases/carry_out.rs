@@ -207,11 +207,11 @@ impl Engine {
             last: &runtime.last_move,
             now: self.now(),
         };
-        let entries = [
-            runtime.unwritten.clone(),
-            history_entries::of(proposal, &known),
-        ]
-        .concat();
+        let mut new_entries = history_entries::of(proposal, &known);
+        if let Some(callee) = self.handle.failing_callee(&proposal.service) {
+            history_entries::name_callee(&mut new_entries, &callee);
+        }
+        let entries = [runtime.unwritten.clone(), new_entries].concat();
         let is_known = proposal.before.as_ref() == Some(&proposal.after)
             && runtime.stored.as_ref() == Some(&proposal.attempt);
         if is_known && entries.is_empty() {

@@ -137,7 +137,13 @@ impl Engine {
             let Some(monitored) = monitors.services.get(service) else {
                 continue;
             };
-            let subject = Subject::new(&active.compiled, service, monitored.health.spec(), version);
+            let subject = Subject::new(
+                &active.compiled,
+                &monitors.chains,
+                service,
+                monitored.health.spec(),
+                version,
+            );
             for notice in notices {
                 let text = sentences::notice(&subject, *notice);
                 if let Some(alert) = sentences::alert(&subject, *notice, &text, now) {

@@ -3,6 +3,7 @@
 
 mod alerts;
 pub(crate) mod builds;
+pub(super) mod chains;
 mod commands;
 mod details;
 mod evidence;

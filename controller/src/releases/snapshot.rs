@@ -23,6 +23,7 @@ use super::sentences::next_step::{held_by, next};
 use super::sentences::surroundings::Surroundings;
 use super::sentences::{self, GuardrailView, HoldView, TriggerView};
 use crate::evidence::collector::SourceStatus;
+use crate::evidence::source::SourceKind;
 use crate::policies::automation::by_itself_now;
 use crate::policies::compiled::Compiled;
 use crate::schemas;
@@ -143,6 +144,13 @@ impl ReleaseSnapshot {
     /// The release of a service.
     pub(crate) fn service(&self, name: &str) -> Option<&ServiceView> {
         self.services.iter().find(|view| view.service == name)
+    }
+
+    /// Whether the statistics of any Envoy are read.
+    pub(crate) fn has_statistics(&self) -> bool {
+        self.sources
+            .iter()
+            .any(|source| source.envoys > 0 && source.kind() != SourceKind::Filter)
     }
 
     /// The stored state of a service's release.

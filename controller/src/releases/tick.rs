@@ -128,6 +128,8 @@ impl Engine {
             early,
             ..Samples::default()
         };
+        let mut monitors = self.handle.monitors.write();
+        monitors.chains.observe(collected.reported.as_ref(), now);
         for (service, member) in self.fleet.members() {
             let Some(runtime) = self.runtimes.get_mut(service) else {
                 continue;
@@ -136,10 +138,17 @@ impl Engine {
             let confirmed = confirmed.map(|share| (service.to_owned(), share));
             samples.confirmed.extend(confirmed);
             let counters = &mut runtime.counters;
-            counters.tick((service, member), collected, &mut samples, now);
+            counters.tick(
+                (service, member),
+                collected,
+                &monitors.chains,
+                &mut samples,
+                now,
+            );
             runtime.note_short_circuits(service, &samples, now);
         }
         if !early {
+            monitors.observe_splits(&self.fleet, &samples);
             let mut settings = Settings::default();
             settings.evidence.interval = samples.interval;
             let watched = self.fleet.breakers.all().map(|(name, ..)| name);

@@ -47,7 +47,14 @@ pub(super) fn all(app: &App, active: Option<&ActivePolicy>) -> Vec<Attention> {
         found.push(Attention::new(&problem.file, text));
     }
     for problem in app.envoys.too_new(policy) {
-        let text = format!("{problem} (until then it rejects the policy)");
+        let is_ignored =
+            problem.path.ends_with(".behind") || problem.path.ends_with(".assign_colors");
+        let effect = if is_ignored {
+            "ignores that key"
+        } else {
+            "rejects the policy"
+        };
+        let text = format!("{problem} (until then it {effect})");
         found.push(Attention::new(&problem.file, text));
     }
     found

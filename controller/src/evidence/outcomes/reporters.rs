@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use ombre_plan::outcomes::{Batch, Flow, NamedUnits, Report, Signal};
+use ombre_plan::outcomes::{Batch, ContextCounts, Flow, NamedUnits, Report, Signal};
 use ombre_release::duration::{Millis, Moment};
 
 use super::OutcomeInbox;
@@ -64,6 +64,16 @@ impl Reported {
             .traffic()
             .into_iter()
             .flat_map(move |it| it.of(service))
+    }
+
+    /// Its sampled requests that went on to a lane. [`Self::flows`] has their number, but not how they ended.
+    pub(crate) fn lane_flows(&self, service: &str) -> impl Iterator<Item = &Flow> {
+        let traffic = self.batch.lanes().filter_map(|(_, lane)| lane.traffic());
+        traffic.flat_map(move |it| it.of(service))
+    }
+
+    pub(crate) fn contexts(&self, service: &str) -> ContextCounts {
+        self.batch.contexts(service)
     }
 
     /// Whether some Envoy reports, and none has just stopped.

@@ -57,7 +57,17 @@ impl ReleaseTallies {
         new: &Reported,
         name: fn(&str) -> String,
     ) {
-        for (is_candidate, tally) in sides(&new.batch, service, spec, name) {
+        self.add_batch(service, spec, &new.batch, name);
+    }
+
+    pub(super) fn add_batch(
+        &mut self,
+        service: &str,
+        spec: &ReleaseSpec,
+        batch: &Batch,
+        name: fn(&str) -> String,
+    ) {
+        for (is_candidate, tally) in sides(batch, service, spec, name) {
             let sum = if is_candidate {
                 &mut self.candidate
             } else {

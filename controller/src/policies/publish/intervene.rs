@@ -138,10 +138,10 @@ impl Publisher {
 
 impl State {
     /// A policy with the slots as they are now: an experiment may have been stopped, or a build released, while it was
-    /// compiled. The first policy with an experiment also gets the secret.
+    /// compiled. The first policy with an experiment or a call chain also gets the secret.
     pub(super) fn up_to_date(&self, compiled: Compiled) -> Compiled {
         let mut slots = self.slots.clone();
-        if !compiled.experiments.is_empty() {
+        if !compiled.experiments.is_empty() || compiled.policy.chain_members().next().is_some() {
             slots.secret = slots.secret.or_else(secret);
         }
         match compiled.policy.slots(&slots) == compiled.slots {
@@ -155,7 +155,7 @@ fn secret() -> Option<UnitKey> {
     let mut random = [0; 16];
     let drawn = getrandom::fill(&mut random);
     let drawn = drawn.inspect_err(
-        |error| error!(%error, "cannot generate random numbers: experiments are not measured"),
+        |error| error!(%error, "cannot generate random numbers: experiments are not measured, and call chains carry no user"),
     );
     drawn.ok().map(|()| UnitKey::new(random))
 }

@@ -12,6 +12,7 @@ use crate::envoys::{Envoy, Presence};
 use crate::policies::compiled::Compiled;
 use crate::releases::Engine;
 use crate::releases::sentences::builds as sentences;
+use crate::releases::sentences::chains;
 
 /// The most Envoys that an error names.
 const MOST_NAMED: usize = 5;
@@ -117,6 +118,12 @@ impl Engine {
             if is_stop {
                 return Err(BuildError::NeedsOperator(sentences::failed(slots, count)));
             } else if is_stable && slots.can_undo() {
+                if let Some(callee) = self.handle.failing_callee(service) {
+                    let blamed = chains::blame(&sentences::failed(slots, count), &callee);
+                    return Err(BuildError::NeedsOperator(format!(
+                        "{blamed}, and then rerun this job"
+                    )));
+                }
                 return Err(BuildError::Failing(
                     sentences::failed(slots, count),
                     sentences::undo_line(service, slots),

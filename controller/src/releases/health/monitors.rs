@@ -3,10 +3,13 @@
 use std::collections::BTreeMap;
 
 use ombre_release::duration::{Millis, Moment};
+use ombre_release::fleet::{Fleet, Samples};
 use ombre_release::health::{Monitor, Oversight, ServiceHealth};
 
 use crate::envoys::Envoy;
+use crate::evidence::chains::ChainMonitor;
 use crate::evidence::outcomes::Reported;
+use crate::evidence::split::SplitMonitor;
 use crate::policies::compiled::Compiled;
 
 /// An idle filter that counts has reported within this time.
@@ -16,6 +19,9 @@ const REPORTED: Millis = Millis::from_secs(8);
 #[derive(Debug, Default)]
 pub(in crate::releases) struct Monitors {
     pub(super) services: BTreeMap<String, Monitored>,
+    pub(in crate::releases) chains: ChainMonitor,
+    /// By service, while it has a release.
+    pub(super) splits: BTreeMap<String, SplitMonitor>,
     /// Whether the filter of any Envoy counts.
     is_counting: bool,
     /// The serving Envoys that have not said that they count, each since when.
@@ -50,6 +56,9 @@ impl Monitors {
             };
             self.services.insert(service.to_owned(), monitored);
         }
+        self.chains.follow(&compiled.policy, |service| {
+            self.services.contains_key(service)
+        });
     }
 
     /// Notes which of the serving Envoys count. Call it before the evidence of a tick is added.
@@ -76,7 +85,22 @@ impl Monitors {
         self.observed_at = now;
         for (service, monitored) in &mut self.services {
             let flows = reported.into_iter().flat_map(|it| it.flows(service));
-            monitored.health.observe(flows, now);
+            // Without its lanes, such a service would have no health at all.
+            let with_lanes = reported.filter(|_| self.chains.is_mostly_lanes(service));
+            let lane_flows = with_lanes.into_iter().flat_map(|it| it.lane_flows(service));
+            monitored.health.observe(flows.chain(lane_flows), now);
+        }
+    }
+
+    /// Adds the requests of a whole tick to the split of each release.
+    pub(in crate::releases) fn observe_splits(&mut self, fleet: &Fleet, samples: &Samples) {
+        self.splits
+            .retain(|service, _| fleet.member(service).is_some());
+        for (service, member) in fleet.members() {
+            if let Some(outcomes) = samples.outcomes.get(service) {
+                let split = self.splits.entry(service.to_owned()).or_default();
+                split.observe(member.release.phase.share(), outcomes);
+            }
         }
     }
 

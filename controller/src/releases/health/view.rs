@@ -4,9 +4,10 @@ use ombre_api::health::{ServiceHealth, TakeoverPeriod, VersionHealth, VersionTra
 use ombre_release::duration::{Millis, Moment};
 use ombre_release::health::{Health, Monitor, Oversight, Stage, VersionRecord, VersionSpec};
 
-use super::monitors::Monitored;
+use super::monitors::{Monitored, Monitors};
 use crate::policies::compiled::Compiled;
 use crate::releases::Handle;
+use crate::releases::sentences::chains;
 use crate::releases::sentences::health::{self as sentences, Subject};
 
 /// The figures cover the first span, or the second if the service had fewer requests than this in the first.
@@ -28,11 +29,21 @@ struct Viewer<'v> {
     compiled: &'v Compiled,
     service: &'v str,
     monitored: &'v Monitored,
+    monitors: &'v Monitors,
     is_counted: bool,
     now: Moment,
 }
 
 impl Handle {
+    /// The service behind this one where its failures begin.
+    pub(crate) fn failing_callee(&self, service: &str) -> Option<String> {
+        self.monitors
+            .read()
+            .chains
+            .failing_callee(service)
+            .map(str::to_owned)
+    }
+
     /// The health of the services that `is_shown` accepts.
     pub(crate) fn health(
         &self,
@@ -49,6 +60,7 @@ impl Handle {
                 compiled,
                 service,
                 monitored,
+                monitors: &monitors,
                 is_counted: monitors.is_counting() || uncounted.is_empty(),
                 now,
             };
@@ -84,7 +96,23 @@ impl Viewer<'_> {
             view.versions.push(version);
             view.needs_person.extend(need);
         }
+        view.needs_person.extend(self.caller_problem());
         view
+    }
+
+    /// Why the service cannot tell the users of its callers apart.
+    fn caller_problem(&self) -> Option<String> {
+        match self.compiled.policy.chain_member(self.service) {
+            Some(member) if member.behind().next().is_some() => {
+                chains::lost_contexts(member, self.monitors.chains.contexts(self.service))
+            }
+            _ => self
+                .monitors
+                .splits
+                .get(self.service)?
+                .skew()
+                .map(chains::skewed),
+        }
     }
 
     /// A version without its figures, and what an operator should know of it.
@@ -95,7 +123,13 @@ impl Viewer<'_> {
         record: &VersionRecord,
     ) -> (VersionHealth, Option<String>) {
         let of_service = self.monitored.health.spec();
-        let subject = Subject::new(self.compiled, self.service, of_service, &spec.name);
+        let subject = Subject::new(
+            self.compiled,
+            &self.monitors.chains,
+            self.service,
+            of_service,
+            &spec.name,
+        );
         let oversight = self.monitored.oversight.get(&spec.name).copied();
         let episode = record.episode().filter(|_| spec.is_guarded);
         let mut view = VersionHealth::default();

@@ -8,6 +8,7 @@ use ombre_release::duration::{Millis, Moment};
 use ombre_release::finding::Count;
 use ombre_release::machine::Release;
 
+use super::chains;
 use crate::release_log::BuildDetail;
 use crate::store::NewEntry;
 use crate::timestamp::short;
@@ -100,13 +101,14 @@ pub(crate) fn slots_need(
     slots: &Slots,
     release: Option<&Release>,
     trial: Option<StableTrial>,
+    failing_callee: Option<&str>,
     now: Moment,
 ) -> Option<String> {
     if slots.is_recovered() {
         return Some(recovered(service, slots));
     }
     if let Some(count) = trial.and_then(|trial| trial.failing()) {
-        return Some(failing(service, slots, count));
+        return Some(failing(service, slots, count, failing_callee));
     }
     let is_stranded = match &slots.usage {
         _ if slots.can_undo() => {
@@ -151,7 +153,15 @@ pub(in crate::releases) fn failed(slots: &Slots, count: Count) -> String {
     )
 }
 
-pub(in crate::releases) fn failing(service: &str, slots: &Slots, count: Count) -> String {
+pub(in crate::releases) fn failing(
+    service: &str,
+    slots: &Slots,
+    count: Count,
+    failing_callee: Option<&str>,
+) -> String {
+    if let Some(callee) = failing_callee {
+        return chains::blame(&failed(slots, count), callee);
+    }
     format!(
         "{}, and a stable build is not rolled back automatically: if its dependencies are healthy, release a fix, or run `{}`",
         failed(slots, count),

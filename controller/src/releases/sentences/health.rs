@@ -7,8 +7,9 @@ use ombre_release::duration::{Millis, Moment};
 use ombre_release::finding::Count;
 use ombre_release::health::{Cause, Episode, Fault, HealthSpec, Notice, Setback, Stage};
 
-use super::builds;
 use super::numbers::fraction;
+use super::{builds, chains};
+use crate::evidence::chains::ChainMonitor;
 use crate::policies::compiled::Compiled;
 use crate::store::NewEntry;
 use crate::timestamp::{short, span};
@@ -21,11 +22,14 @@ pub(in crate::releases) struct Subject<'s> {
     /// The slots of its service, if it is their new stable build.
     slots: Option<&'s Slots>,
     is_guarded: bool,
+    /// The service behind it where its failures begin.
+    failing_callee: Option<&'s str>,
 }
 
 impl<'s> Subject<'s> {
     pub(in crate::releases) fn new(
         compiled: &'s Compiled,
+        chains: &'s ChainMonitor,
         service: &'s str,
         spec: &'s HealthSpec,
         version: &'s str,
@@ -38,6 +42,7 @@ impl<'s> Subject<'s> {
             spec,
             slots: slots.filter(|_| own.is_some_and(|it| it.is_new)),
             is_guarded: own.is_some_and(|it| it.is_guarded),
+            failing_callee: chains.failing_callee(service),
         }
     }
 
@@ -97,11 +102,13 @@ pub(in crate::releases) fn alert(
 pub(in crate::releases) fn failing(subject: &Subject<'_>, count: Count) -> String {
     let (version, stable) = (subject.version, &subject.spec.stable);
     if let Some(slots) = subject.slots {
-        return builds::failing(subject.service, slots, count);
+        return builds::failing(subject.service, slots, count, subject.failing_callee);
     }
     let failed = failed(version, count);
     let send = subject.send_to(stable);
-    if version == stable {
+    if let Some(callee) = subject.failing_callee {
+        chains::blame(&failed, callee)
+    } else if version == stable {
         format!("{failed}, and no other version takes over for it: fix it, or release a fix")
     } else if subject.is_guarded {
         format!("{failed}, and its guard has not moved them: fix it, or move them with {send}")

@@ -8,7 +8,7 @@ use ombre_release::machine::{Action, Event, PhaseName, Transition};
 
 use super::next_step::FINISH_PAIR;
 use crate::releases::sentences::{self, MoveContext};
-use crate::store::NewEntry;
+use crate::store::{EntryKind, NewEntry};
 
 /// The rows that are stored with a verdict.
 const STORED_ROWS: usize = 20;
@@ -50,6 +50,18 @@ pub(in crate::releases) fn of(proposal: &Proposal, known: &MoveContext<'_>) -> V
             entry
         })
         .collect()
+}
+
+/// Lets the alerts among these entries name the service where the failures begin.
+pub(in crate::releases) fn name_callee(entries: &mut [NewEntry], callee: &str) {
+    for alert in entries
+        .iter_mut()
+        .filter(|entry| entry.kind == EntryKind::Alert)
+    {
+        if let Some(serde_json::Value::String(text)) = alert.detail.get_mut("text") {
+            *text = format!("{callee}, which this service depends on, is failing; {text}");
+        }
+    }
 }
 
 /// The rows that explain a promotion or a rollback. Later steps of a rollback keep those of the first.

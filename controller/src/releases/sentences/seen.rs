@@ -17,7 +17,7 @@ pub(in crate::releases) fn table(member: &Member) -> EndpointTable {
     let Sides { candidate, stable } = member.seen().traffic;
     let mut table = member.endpoints();
     if stable.is_anonymous() {
-        table.warnings.push("most requests have no ID or cookie, so a client may alternate between the builds: unless they are first visits, add a header that identifies it to `unit`, or `{ header: \":address\" }`".to_owned());
+        table.warnings.push("most requests have no ID or cookie, so a client may alternate between the builds: unless they are first visits, add a header that identifies it to `unit`, or `{ header: \":address\" }`; if they come from another service, list that in `behind` instead".to_owned());
     }
     if member.terms.has_moved_pages {
         table.warnings.push("none of its users loaded a page, so some open pages were moved to the candidate: failures may mean that old pages cannot use the new build".to_owned());

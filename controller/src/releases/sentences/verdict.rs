@@ -239,7 +239,7 @@ pub(super) fn split_sessions(release: &Release) -> Option<String> {
         }
     };
     Some(format!(
-        "{cause}: replace `mint` in `unit` with `{{ header: \":address\" }}`, and retry this build"
+        "{cause}: replace `mint` in `unit` with `{{ header: \":address\" }}`, and retry this build; if the clients are other services, list those in `behind` instead"
     ))
 }
 

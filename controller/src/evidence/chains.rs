@@ -1,0 +1,228 @@
+//! The last seconds of the services in call chains: where failures begin, how much traffic is in lanes, and whether
+//! contexts arrive.
+//!
+//! It reads each report before the releases do. The health of a version takes seconds to confirm a fault, and by then a
+//! caller would have been blamed for it.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use ombre_language::policy::{ChainMember, Policy};
+use ombre_plan::outcomes::{ContextCounts, Flow};
+use ombre_release::duration::{Millis, Moment};
+use ombre_release::lane::LaneFacts;
+
+use super::outcomes::Reported;
+
+/// Counts fade to about a third in this many seconds.
+const FADE_SECONDS: f64 = 10.0;
+/// What remains of one request after half a minute.
+const NEGLIGIBLE: f64 = 0.05;
+/// A callee must fail at least this many requests for each one of its caller to explain them. It is below 1, because
+/// a caller's circuit breaker may stop calling.
+const MIN_EXPLAINED: f64 = 0.25;
+/// Long enough for a quiet service to have a few requests.
+const CONTEXT_WINDOW: Millis = Millis::from_secs(60);
+
+/// All services in call chains.
+#[derive(Debug, Default)]
+pub(crate) struct ChainMonitor {
+    services: BTreeMap<String, ChainService>,
+    observed_at: Moment,
+}
+
+#[derive(Debug, Default)]
+struct ChainService {
+    callees: Vec<String>,
+    /// By color, the versions that are lanes.
+    lanes: BTreeMap<String, String>,
+    is_monitored: bool,
+    versions: BTreeMap<String, VersionCounts>,
+    contexts: VecDeque<(Moment, ContextCounts)>,
+}
+
+/// Fading counts.
+#[derive(Debug, Default)]
+struct VersionCounts {
+    requests: f64,
+    ordinary: SampleCounts,
+    in_lanes: SampleCounts,
+}
+
+#[derive(Debug, Default)]
+struct SampleCounts {
+    requests: f64,
+    failed: f64,
+    slow: f64,
+}
+
+impl ChainMonitor {
+    /// Follows a new policy, or new slots.
+    pub(crate) fn follow(&mut self, policy: &Policy, is_monitored: impl Fn(&str) -> bool) {
+        let mut known = std::mem::take(&mut self.services);
+        for member in policy.chain_members() {
+            let service = ChainService {
+                callees: member.callees().to_vec(),
+                lanes: lanes_of(member),
+                is_monitored: is_monitored(member.name()),
+                ..known.remove(member.name()).unwrap_or_default()
+            };
+            self.services.insert(member.name().to_owned(), service);
+        }
+    }
+
+    pub(crate) fn observe(&mut self, reported: Option<&Reported>, now: Moment) {
+        let elapsed = now.since(std::mem::replace(&mut self.observed_at, now));
+        let remaining = (-elapsed.as_secs_f64() / FADE_SECONDS).exp();
+        for (name, service) in &mut self.services {
+            service.fade(remaining, now);
+            if let Some(reported) = reported {
+                service.add(name, reported, now);
+            }
+        }
+    }
+
+    /// Whether most requests of a service go on to a lane.
+    pub(crate) fn is_mostly_lanes(&self, service: &str) -> bool {
+        let versions = self
+            .services
+            .get(service)
+            .into_iter()
+            .flat_map(|it| it.versions.values());
+        let excess = versions.map(|it| it.scaled(it.in_lanes.requests - it.ordinary.requests));
+        excess.sum::<f64>() > 0.0
+    }
+
+    pub(crate) fn lane_facts(&self, service: &str, color: &str) -> LaneFacts {
+        let mut facts = LaneFacts::default();
+        facts.is_healthy = self
+            .callees(service)
+            .all(|(_, callee)| callee.is_lane_healthy(color));
+        facts.is_most_traffic = self.is_mostly_lanes(service);
+        facts
+    }
+
+    /// The farthest service behind this one whose failures can explain its own.
+    pub(crate) fn failing_callee(&self, service: &str) -> Option<&str> {
+        let with_lanes = self.is_mostly_lanes(service);
+        let own = self.services.get(service)?.failures(with_lanes);
+        let explains = |callee: &ChainService| {
+            own > NEGLIGIBLE && callee.failures(with_lanes) >= MIN_EXPLAINED * own
+        };
+        let (name, _) = self
+            .callees(service)
+            .rfind(|(_, callee)| explains(callee))?;
+        Some(name)
+    }
+
+    /// The contexts of a service's sampled requests in the last minute.
+    pub(crate) fn contexts(&self, service: &str) -> ContextCounts {
+        let reports = self
+            .services
+            .get(service)
+            .into_iter()
+            .flat_map(|it| &it.contexts);
+        reports.fold(ContextCounts::default(), |sum, (_, counts)| {
+            sum.plus(*counts)
+        })
+    }
+
+    fn callees(&self, service: &str) -> impl DoubleEndedIterator<Item = (&String, &ChainService)> {
+        let names = self
+            .services
+            .get(service)
+            .into_iter()
+            .flat_map(|it| &it.callees);
+        names.filter_map(|name| self.services.get_key_value(name))
+    }
+}
+
+impl ChainService {
+    fn add(&mut self, name: &str, reported: &Reported, now: Moment) {
+        for flow in reported.flows(name) {
+            let version = self.versions.entry(flow.version.clone()).or_default();
+            version.requests += flow.requests as f64;
+            version.ordinary.add(flow);
+        }
+        for flow in reported.lane_flows(name) {
+            self.versions
+                .entry(flow.version.clone())
+                .or_default()
+                .in_lanes
+                .add(flow);
+        }
+        self.contexts.push_back((now, reported.contexts(name)));
+    }
+
+    fn fade(&mut self, remaining: f64, now: Moment) {
+        self.versions.retain(|_, version| {
+            version.requests *= remaining;
+            version.ordinary.fade(remaining);
+            version.in_lanes.fade(remaining);
+            version.requests.max(version.sampled()) > NEGLIGIBLE
+        });
+        self.contexts
+            .retain(|(at, _)| now.since(*at) < CONTEXT_WINDOW);
+    }
+
+    fn is_lane_healthy(&self, color: &str) -> bool {
+        let Some(version) = self.lanes.get(color) else {
+            return true;
+        };
+        let samples = self
+            .versions
+            .get(version)
+            .into_iter()
+            .flat_map(|it| [&it.ordinary, &it.in_lanes]);
+        self.is_monitored && samples.map(|it| it.failed + it.slow).sum::<f64>() < NEGLIGIBLE
+    }
+
+    /// An estimate of its recently failed requests.
+    fn failures(&self, with_lanes: bool) -> f64 {
+        let failures = self.versions.iter().map(|(name, version)| {
+            if with_lanes {
+                version.scaled(version.ordinary.failed + version.in_lanes.failed)
+            } else if self.lanes.values().any(|lane| lane == name) {
+                0.0
+            } else {
+                version.scaled(version.ordinary.failed)
+            }
+        });
+        failures.sum()
+    }
+}
+
+impl VersionCounts {
+    fn sampled(&self) -> f64 {
+        self.ordinary.requests + self.in_lanes.requests
+    }
+
+    /// The number of requests that so many of the sample stand for.
+    fn scaled(&self, sampled: f64) -> f64 {
+        sampled * self.requests / self.sampled().max(NEGLIGIBLE)
+    }
+}
+
+impl SampleCounts {
+    fn add(&mut self, flow: &Flow) {
+        for sample in &flow.samples {
+            self.requests += 1.0;
+            self.failed += f64::from(sample.ending.is_failure() || sample.ending.is_unfinished());
+            self.slow += f64::from(sample.latency().is_some_and(|latency| latency.is_slow));
+        }
+    }
+
+    fn fade(&mut self, remaining: f64) {
+        for count in [&mut self.requests, &mut self.failed, &mut self.slow] {
+            *count *= remaining;
+        }
+    }
+}
+
+fn lanes_of(member: ChainMember<'_>) -> BTreeMap<String, String> {
+    let lanes = member
+        .colors()
+        .filter(|(_, version)| member.is_lane(version));
+    lanes
+        .map(|(color, version)| (color.to_owned(), version.to_owned()))
+        .collect()
+}

@@ -1,0 +1,100 @@
+//! Collects the requests of a release that went on to a lane, and passes on those that count for its builds.
+
+use std::collections::BTreeMap;
+use std::mem::take;
+
+use ombre_plan::outcomes::sample_of;
+use ombre_release::duration::Moment;
+use ombre_release::fleet::{Member, ReleaseSpec};
+use ombre_release::lane::{LaneFacts, LaneFilter};
+use ombre_release::samples::{Details, Outcomes};
+
+use super::{ReleaseTallies, Reported};
+
+/// Bounds the memory of a release that outlasts many pull requests.
+const MAX_LANES: usize = 1024;
+
+/// The lanes of one release, by color.
+#[derive(Clone, Debug, Default)]
+pub(in crate::evidence) struct LaneTallies(BTreeMap<String, Lane>);
+
+/// What the lanes add to one tick.
+#[derive(Default)]
+pub(in crate::evidence) struct LaneEvidence {
+    pub(in crate::evidence) totals: Outcomes,
+    pub(in crate::evidence) sample: Outcomes,
+    details: Vec<Details>,
+}
+
+#[derive(Clone, Debug, Default)]
+struct Lane {
+    totals: ReleaseTallies,
+    sample: ReleaseTallies,
+    filter: LaneFilter,
+}
+
+impl LaneTallies {
+    pub(in crate::evidence) fn add(
+        &mut self,
+        service: &str,
+        spec: &ReleaseSpec,
+        reported: &Reported,
+    ) {
+        if self.0.len() > MAX_LANES {
+            self.0.clear();
+        }
+        for (color, batch) in reported.batch.lanes() {
+            if batch.service(service).next().is_some() {
+                let lane = self.0.entry(color.to_owned()).or_default();
+                lane.totals.add_batch(service, spec, batch, str::to_owned);
+                lane.sample.add_batch(service, spec, batch, sample_of);
+            }
+        }
+    }
+
+    /// Takes the requests since the last tick.
+    pub(in crate::evidence) fn take(
+        &mut self,
+        member: &Member,
+        facts: impl Fn(&str) -> LaneFacts,
+        now: Moment,
+    ) -> LaneEvidence {
+        let mut evidence = LaneEvidence::default();
+        let share = member.release.phase.share();
+        for (color, lane) in &mut self.0 {
+            let mut details = lane.totals.details(&member.spec).unwrap_or_default();
+            let mut totals = take(&mut lane.totals).into_outcomes(&member.spec);
+            let mut sample = take(&mut lane.sample).into_outcomes(&member.spec);
+            let has_symptoms =
+                lane.filter
+                    .apply(&mut totals, &mut sample, facts(color), share, now);
+            if !has_symptoms {
+                details.exemplars.clear();
+            }
+            if totals != Outcomes::default() {
+                evidence.details.push(details);
+            }
+            append(&mut evidence.totals, &totals);
+            append(&mut evidence.sample, &sample);
+        }
+        evidence
+    }
+}
+
+impl LaneEvidence {
+    /// Adds the lanes' users and exemplars to those of the other requests.
+    pub(in crate::evidence) fn complete(&self, mut details: Option<Details>) -> Option<Details> {
+        for lane in &self.details {
+            let all = details.get_or_insert_default();
+            all.candidate_users.merge(&lane.candidate_users);
+            all.stable_users.merge(&lane.stable_users);
+            all.exemplars.extend_from_slice(&lane.exemplars);
+        }
+        details
+    }
+}
+
+pub(in crate::evidence) fn append(outcomes: &mut Outcomes, more: &Outcomes) {
+    outcomes.candidate.extend_from_slice(&more.candidate);
+    outcomes.stable.extend_from_slice(&more.stable);
+}
