@@ -10,7 +10,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-use crate::upstream::Echo;
+use crate::upstream::{Echo, NestedEcho};
 
 /// The default `Host`.
 pub const HOST: &str = "shop.example.com";
@@ -152,6 +152,16 @@ impl Answer {
                 String::from_utf8_lossy(&self.body)
             )
         })
+    }
+
+    /// What each upstream of a call chain echoed, the first one first.
+    ///
+    /// # Errors
+    /// As [`Answer::echo`].
+    pub fn hops(&self) -> Result<Vec<Echo>> {
+        let first: NestedEcho = serde_json::from_slice(&self.body).with_context(|| self.seen())?;
+        let hops = std::iter::successors(Some(&first), |hop| hop.called.as_deref());
+        Ok(hops.map(|hop| hop.echo.clone()).collect())
     }
 
     /// One part of `x-ombre-decision: route=..;version=..;reason=..`.

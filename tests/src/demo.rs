@@ -3,6 +3,7 @@
 
 mod args;
 mod lines;
+mod payments;
 mod policy_file;
 mod setup;
 mod several;
@@ -101,6 +102,11 @@ impl Demo {
             admin: Port::free()?,
         };
         let traffic = listeners.traffic.address();
+        upstreams.call_payments_through(if args.xds {
+            upstreams.payments.listener.address()
+        } else {
+            traffic
+        });
         let mut config = setup::write(args, &listeners, &upstreams)?;
         let xds = args.xds.then(|| Xds::prepare(dir, traffic, &upstreams));
         let xds = xds.transpose()?;
@@ -157,15 +163,21 @@ impl Demo {
             for line in &LINES {
                 line.check(self.envoy.address())?;
             }
+            if self.upstreams.has_canary {
+                payments::check(self.envoy.address()).await?;
+            }
             println!("all {} checks passed\n", LINES.len());
         }
         let _load = (rate > 0).then(|| self.traffic(rate)).transpose()?;
         if rate > 0 {
             shoppers::start(self.envoy.address(), &self.controller)?;
         }
-        if rate > 0 && self.upstreams.has_canary {
+        let _payers = if rate > 0 && self.upstreams.has_canary {
             self.tour.v2_clients.start(self.envoy.address(), USERS);
-        }
+            Some(payments::traffic(self.envoy.address(), USERS)?)
+        } else {
+            None
+        };
         let several = self.several.as_ref().filter(|_| rate > 0);
         let pace = Duration::from_secs(1) / rate.max(1);
         let _more = several.map(|it| it.traffic(pace, shots())).transpose()?;
@@ -244,6 +256,7 @@ impl Demo {
             );
         }
         if self.upstreams.has_canary {
+            payments::print(address);
             takeover::print(address, self.tour.address);
         }
         println!(

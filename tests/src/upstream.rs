@@ -1,6 +1,8 @@
 //! The demo upstream: it answers every path with its version and the request that it received, and counts
 //! requests. Over HTTP it can be set to fail, delay or hang a share of them. Several run in one process.
 
+mod callee;
+
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::net::SocketAddr;
@@ -20,6 +22,8 @@ use tokio::task::JoinHandle;
 
 use crate::client::{self, Ask};
 use crate::orders::{self, Entry, Orders};
+pub use callee::Callee;
+pub(crate) use callee::NestedEcho;
 
 /// The request header whose values are counted apart, so that a test can prove which of its
 /// requests came here.
@@ -126,6 +130,9 @@ struct Shared {
 struct Serving {
     faults: Faults,
     relay: Option<Relay>,
+    callee: Option<Arc<Callee>>,
+    /// The only color whose requests get the faults.
+    faulty_color: Option<&'static str>,
     orders: Option<Arc<Orders>>,
     /// Further headers of its answers.
     headers: HeaderMap,
@@ -224,6 +231,16 @@ impl Upstream {
         self.shared.serving().relay = Some(relay);
     }
 
+    /// Sets the service that it calls, from the next request on.
+    pub fn set_callee(&self, callee: Callee) {
+        self.shared.serving().callee = Some(Arc::new(callee));
+    }
+
+    /// Limits its faults to the requests of one color.
+    pub fn set_faulty_color(&self, color: &'static str) {
+        self.shared.serving().faulty_color = Some(color);
+    }
+
     /// Gives it a store, from the next request on.
     pub fn set_orders(&self, orders: Arc<Orders>) {
         self.shared.serving().orders = Some(orders);
@@ -294,7 +311,11 @@ impl Serving {
                 ..Treatment::default()
             };
         }
-        if self.faults.only_writes && method == Method::GET {
+        let color = headers.get("x-envoy-traffic-color");
+        let is_other_color = self
+            .faulty_color
+            .is_some_and(|faulty| color.is_none_or(|it| it != faulty));
+        if is_other_color || self.faults.only_writes && method == Method::GET {
             return Treatment::default();
         }
         self.since += 1;
@@ -411,19 +432,20 @@ async fn echo(State(shared): State<Arc<Shared>>, request: Request) -> Response {
     if treatment.fail && kind.is_some_and(|kind| kind == GRPC) {
         return ([("content-type", GRPC), ("grpc-status", "14")], ()).into_response();
     }
-    let status = if treatment.fail {
-        treatment.status
-    } else {
-        StatusCode::OK
-    };
-    let answer = Echo {
+    let echo = Echo {
         version: shared.version.clone(),
         method: request.method().to_string(),
         path: request.uri().to_string(),
         headers: received(request.headers()),
     };
+    let callee = shared.serving().callee.clone();
+    let (status, called) = match callee {
+        _ if treatment.fail => (treatment.status, None),
+        Some(callee) => callee.call(&echo).await,
+        None => (StatusCode::OK, None),
+    };
     let headers = shared.serving().headers.clone();
-    (status, headers, Json(answer)).into_response()
+    (status, headers, Json(NestedEcho { echo, called })).into_response()
 }
 
 async fn relayed(relay: &Relay, headers: &HeaderMap) -> Response {

@@ -1,11 +1,13 @@
 //! Writes the demo's directory as a user would: `ombre init --canary`, an edit of the policy, and `ombre init` again.
 
 use std::fs;
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, ensure};
 
 use super::Args;
+use super::payments::{self, Payments};
 use crate::envoy::Listeners;
 use crate::init::adopt;
 use crate::upstream::Upstream;
@@ -29,11 +31,12 @@ const EDITS: [(&str, &str); 6] = [
     ("five minutes", "90 seconds"),
 ];
 
-/// The two slots of API version 1, and version 2.
+/// The two slots of API version 1, version 2, and the service that they call.
 pub(super) struct Upstreams {
     pub(super) home: Upstream,
     pub(super) canary: Upstream,
     pub(super) v2: Upstream,
+    pub(super) payments: Payments,
     /// Otherwise v2 is the candidate of a policy that the user has given.
     pub(super) has_canary: bool,
 }
@@ -45,8 +48,15 @@ impl Upstreams {
             home: Upstream::start("v1", any).await?,
             canary: Upstream::start("v1", any).await?,
             v2: Upstream::start("v2", any).await?,
+            payments: Payments::start(any).await?,
             has_canary: args.policy.is_none(),
         })
+    }
+
+    pub(super) fn call_payments_through(&self, envoy: SocketAddr) {
+        for shop in [&self.home, &self.canary, &self.v2] {
+            shop.set_callee(payments::callee(envoy));
+        }
     }
 
     /// The one that runs new builds.
@@ -74,7 +84,7 @@ pub(super) fn write(args: &Args, listeners: &Listeners, upstreams: &Upstreams) -
     if policy.exists() {
         fs::rename(&policy, &earlier)?;
     }
-    let plain = plain(listeners, upstreams)?;
+    let mut plain = plain(listeners, upstreams)?;
     let canary = format!("--canary=demo_v1={}", upstreams.canary.address());
     let envoy_dir = short_path(dir).map(|path| format!("--envoy-dir={}", path.display()));
     let mut options = vec!["--node=envoy-1"];
@@ -86,7 +96,8 @@ pub(super) fn write(args: &Args, listeners: &Listeners, upstreams: &Upstreams) -
     } else {
         options.push(&canary);
         adopt(&plain, dir, &options)?;
-        edited(fs::read_to_string(&policy)?)?
+        plain = upstreams.payments.add_to_envoy(&plain);
+        edited(fs::read_to_string(&policy)?)? + &payments::policy()
     };
     match fs::read_to_string(&earlier) {
         Ok(old) if old == text => fs::remove_file(earlier)?,

@@ -22,9 +22,12 @@ impl Xds {
             .with_context(|| format!("`{}` cannot be read", example.display()))?;
         for (mark, address) in [
             ("\"127.0.0.1:8080\"", traffic),
+            ("\"127.0.0.1:8081\"", upstreams.payments.listener.address()),
             ("\"127.0.0.1:9001\"", upstreams.home.address()),
             ("\"127.0.0.1:9002\"", upstreams.v2.address()),
             ("\"127.0.0.1:9003\"", upstreams.canary.address()),
+            ("\"127.0.0.1:9004\"", upstreams.payments.main.address()),
+            ("\"127.0.0.1:9005\"", upstreams.payments.lane.address()),
         ] {
             ensure!(text.contains(mark), "`{}` has no {mark}", example.display());
             // In single quotes, so that no later mark matches it.
