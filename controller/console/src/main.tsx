@@ -13,6 +13,7 @@ import "./styles/logs.css";
 import "./styles/ladder.css";
 import "./styles/experiments.css";
 import "./styles/traffic.css";
+import "./styles/chains.css";
 
 function show() {
   const state = signInState.value;

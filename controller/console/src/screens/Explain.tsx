@@ -57,7 +57,7 @@ export function Explain() {
           />
         </label>
         <label>
-          Route's cluster (required if several services use bind)
+          Route's cluster (required if several entry services use bind)
           <input placeholder="shop_v1" onInput={(event) => setCluster(event.currentTarget.value)} />
         </label>
         <details>

@@ -6,6 +6,7 @@ import { CommandDialog, type Intent } from "../actions/CommandDialog";
 import { hasUsers } from "../actions/commands";
 import { useResource } from "../api/resource";
 import type { Experiment, Release, Schema, ServiceHealth, Session } from "../api/types";
+import { Chains } from "../chains/Chains";
 import { plural, words } from "../format";
 import { matcher } from "../logs/search";
 import { Badge, PHASE_TONES, type Tone, toneOf } from "../parts/Badge";
@@ -103,6 +104,7 @@ export function Fleet({ session }: { session: Session }) {
       )}
       {resting.length > 0 && <IdleSlots slots={resting.filter(({ service }) => matcher(search)(service))} />}
       {experiments.length > 0 && <FleetExperiments experiments={experiments} search={search} />}
+      <Chains services={fleet.data?.chains ?? []} {...{ health, search }} />
       {asksBlackout && (
         <BlackoutDialog blackout={blackout} ramping={inGroup("moving").length} close={() => setAsksBlackout(false)} />
       )}

@@ -47,18 +47,15 @@ const isCounted = ({ health }: VersionHealth) => health !== "not_counted";
 const spansOf = (version: VersionHealth) => (isCounted(version) ? [...(version.history ?? []), version.traffic] : []);
 
 export function VersionRows({ service, version }: Props) {
-  const { health, guard, message, share, traffic } = version;
-  const [guardTone, guardText] = GUARDS[guard ?? ""] ?? [];
+  const { guard, message, share, traffic } = version;
+  const [guardTone] = GUARDS[guard ?? ""] ?? [];
   const hasShare = share != null && isCounted(version);
   return (
     <>
       <tr class="version">
         <th scope="row">{version.version}</th>
         <td class="health">
-          <span title={HEALTH_HINTS[health]}>
-            <Badge tone={HEALTH_TONES[health] ?? "plain"}>{words(health)}</Badge>
-          </span>{" "}
-          {guardTone && <Badge tone={guardTone}>{guardText}</Badge>}
+          <HealthBadges version={version} />
         </td>
         <td class="share">
           <div class="figure">
@@ -82,6 +79,18 @@ export function VersionRows({ service, version }: Props) {
           </td>
         </tr>
       )}
+    </>
+  );
+}
+
+export function HealthBadges({ version: { health, guard } }: { version: VersionHealth }) {
+  const [guardTone, guardText] = GUARDS[guard ?? ""] ?? [];
+  return (
+    <>
+      <span title={HEALTH_HINTS[health]}>
+        <Badge tone={HEALTH_TONES[health] ?? "plain"}>{words(health)}</Badge>
+      </span>{" "}
+      {guardTone && <Badge tone={guardTone}>{guardText}</Badge>}
     </>
   );
 }
