@@ -52,9 +52,9 @@ find_for_other_tests() {
         skip 'the CI recipes, which need jq and git' releasing::shipping::recipes
     needs prometheus PROMETHEUS_PATH operating::alerts older_setups::evidence releasing::guardrails
     needs faketime FAKETIME_PATH releasing::interruptions installing::doctor operating::envoys::long
-    needs nginx NGINX_PATH installing::init::pages traffic::audiences traffic::caches traffic::spellings::long
+    needs nginx NGINX_PATH installing::init::pages traffic::audiences traffic::caches traffic::chains::users traffic::spellings::long
     needs kubernetes KUBERNETES_PATH kubernetes
-    needs applications APPLICATIONS_PATH installing::init::pages releasing::applications
+    needs applications APPLICATIONS_PATH installing::init::{chain,pages} releasing::applications
     needs luajit LUAJIT_PATH kubernetes::{argocd,gitops}
     needs compose COMPOSE_PATH installing::init::container
     [ "$(id -u)" = 0 ] || skip 'Envoy as another user, which needs root' installing::init::container

@@ -4,6 +4,7 @@ mod agreement;
 mod audiences;
 mod bound;
 mod caches;
+mod chains;
 mod cohorts;
 mod conformance;
 mod degrading;

@@ -7,9 +7,11 @@
 
 mod api_version;
 mod canary;
+mod chain;
 mod container;
 mod conversion;
 mod evidence;
+mod lanes;
 mod messages;
 mod pages;
 mod position;

@@ -4,6 +4,7 @@ use std::fs;
 use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
+use ombre_tests::client::{Ask, ask};
 use ombre_tests::kubernetes::{Cluster, Kind, Options, run, serve};
 use ombre_tests::poll::{SOON, eventually};
 use ombre_tests::{binaries, http};
@@ -26,6 +27,7 @@ async fn namespace_stays_within_its_grants_and_verbs() -> Result<()> {
     bad_specs_say_why(&shop).await?;
     other_namespace_takes_nothing(&shop).await?;
     assert_eq!(shop.versions().await?, versions);
+    callee_gets_the_users_of_its_sibling(&shop).await?;
     example_is_accepted(&shop).await?;
     tokens_have_their_verbs(&shop).await
 }
@@ -72,6 +74,40 @@ async fn bad_specs_say_why(shop: &Shop) -> Result<()> {
     shop.shows(CHECKOUT, "Stable Stable").await?;
     shop.apply(CANARY).await?;
     shop.shows(CHECKOUT, "Progressing AtShare").await?;
+    Ok(())
+}
+
+async fn callee_gets_the_users_of_its_sibling(shop: &Shop) -> Result<()> {
+    let routes = "routes: [{ name: all, hosts: [shop.example.com], path: /orders }]";
+    let mut orders = shop.release(&format!("behind: [checkout], {routes}, {CANARY}"))?;
+    orders["metadata"]["name"] = json!("orders");
+    shop.cluster.api.apply(&orders).await?;
+    shop.shows("shop/orders", "Progressing AtShare").await?;
+
+    let gateway = shop.gateway.address("http")?;
+    let get = async |path, name, value: &str| {
+        ask(gateway, &Ask::get(path).header(name, value))
+            .await?
+            .echo()
+    };
+    eventually(SOON, "calls get the version of their user", async || {
+        for user in (0..30).map(|user| user.to_string()) {
+            let page = get("/shop/a", "x-user-id", &user).await?;
+            let call = get(
+                "/orders",
+                "baggage",
+                page.header("baggage").context("no baggage")?,
+            )
+            .await?;
+            ensure!(call.version == get("/orders", "x-user-id", &user).await?.version);
+        }
+        Ok(())
+    })
+    .await?;
+    shop.cluster
+        .api
+        .delete(Kind::RELEASE, "shop", "orders")
+        .await?;
     Ok(())
 }
 

@@ -1,0 +1,146 @@
+//! A fault counts against the service and the version that has it, and not against its callers.
+
+use std::time::Instant;
+
+use ombre_tests::upstream::Faults;
+
+use super::*;
+
+/// A short deadline, and no rollback for the latency of a busy machine.
+const QUICK: &str = "
+rollout: { within: 40s, watch: 3s }
+degrade: { sustained: { latency: 20s }, evidence: { judge: 1s } }
+";
+/// The policy of `ombre init --canary`, as it is.
+const UNCHANGED: &str = "{}";
+const RATE: u32 = 30;
+
+#[tokio::test(flavor = "multi_thread")]
+async fn blame_stays_where_the_fault_is() -> Result<()> {
+    run_stories(QUICK, 0.3).await
+}
+
+mod long {
+    use super::*;
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn blame_stays_with_the_policy_of_init() -> Result<()> {
+        run_stories(UNCHANGED, 0.04).await
+    }
+}
+
+/// The bad build beside the broken lane fails the part `failing` of its writes.
+async fn run_stories(fields: &str, failing: f64) -> Result<()> {
+    let services = ["lane", "three", "android", "outage"].map(|name| declare(name, fields));
+    GatewaySettings::new(services.concat())
+        .run(async |gateway| {
+            let chain = |name| Chain::connect(gateway, name);
+            tokio::try_join!(
+                broken_lane_blames_and_excuses_nobody(chain("lane")?, failing),
+                only_the_innermost_release_fails(chain("three")?),
+                build_that_breaks_a_lane_is_stopped(chain("android")?),
+                callers_name_the_service_that_is_down(chain("outage")?),
+            )?;
+            Ok(())
+        })
+        .await
+}
+
+fn failing(fail: f64) -> Faults {
+    Faults {
+        fail,
+        ..Faults::default()
+    }
+}
+
+/// Releases a build, and checks its verdict.
+async fn ends_as(chain: Chain<'_>, service: &Service, state: &str) -> Result<()> {
+    let line = format!(
+        "release {} --build b --slot canary --wait -o json",
+        service.name
+    );
+    let mut job = chain
+        .gateway
+        .controller
+        .cli(&Vec::from_iter(line.split(' ')))?;
+    let output = tokio::task::spawn_blocking(move || job.output()).await??;
+    let result: serde_json::Value =
+        serde_json::from_slice(&output.stdout).with_context(|| format!("{output:?}"))?;
+    let printed = String::from_utf8_lossy(&output.stderr);
+    ensure!(
+        result["state"] == state && result["inconclusive"] != true,
+        "{}: {printed} {result:#}",
+        service.name
+    );
+    Ok(())
+}
+
+async fn first_alerts(chain: Chain<'_>, service: &Service) -> Result<Vec<String>> {
+    in_time(&format!("{} has an alert", service.name), async || {
+        let alerts = chain.alerts(service).await?;
+        ensure!(!alerts.is_empty());
+        Ok(alerts)
+    })
+    .await
+}
+
+async fn broken_lane_blames_and_excuses_nobody(chain: Chain<'_>, bad_writes: f64) -> Result<()> {
+    chain.payments.v2.set_faults(failing(1.0));
+    chain.orders.canary.set_faults(failing(bad_writes));
+    let _users = chain.clients(chain.write(), RATE);
+    let _testers = chain.clients(chain.write().header(COLOR, "pr-17"), RATE / 7);
+
+    tokio::try_join!(
+        ends_as(chain, chain.frontend, "promoted"),
+        ends_as(chain, chain.orders, "failed")
+    )?;
+    let of_payments = first_alerts(chain, chain.payments).await?;
+    ensure!(
+        of_payments.iter().all(|alert| alert.contains("v2")),
+        "{of_payments:?}"
+    );
+    let of_frontend = chain.alerts(chain.frontend).await?;
+    ensure!(of_frontend.is_empty(), "{of_frontend:?}");
+    Ok(())
+}
+
+async fn only_the_innermost_release_fails(chain: Chain<'_>) -> Result<()> {
+    chain.payments.canary.set_faults(failing(1.0));
+    let begun = Instant::now();
+    let users = chain.clients(chain.write(), RATE);
+    tokio::try_join!(
+        ends_as(chain, chain.frontend, "promoted"),
+        ends_as(chain, chain.orders, "promoted"),
+        ends_as(chain, chain.payments, "failed"),
+    )?;
+    let lost = users.since(begun).iter().filter(|it| !it.is_ok).count();
+    ensure!(
+        (1..=2 * RATE as usize).contains(&lost),
+        "{lost} requests were lost"
+    );
+    Ok(())
+}
+
+async fn build_that_breaks_a_lane_is_stopped(chain: Chain<'_>) -> Result<()> {
+    chain.frontend.canary.set_faulty_color("pr-17");
+    chain.frontend.canary.set_faults(failing(1.0));
+    let _users = chain.clients(chain.write(), RATE);
+    let _in_lane = chain.clients(chain.write().header(COLOR, "pr-17"), RATE / 5);
+    ends_as(chain, chain.frontend, "failed").await
+}
+
+async fn callers_name_the_service_that_is_down(chain: Chain<'_>) -> Result<()> {
+    let _users = chain.clients(chain.read(), 10);
+    chain.status_says(chain.payments, "serving").await?;
+    chain.payments.stable.set_faults(failing(1.0));
+    first_alerts(chain, chain.payments).await?;
+    for caller in [chain.frontend, chain.orders] {
+        for alert in first_alerts(chain, caller).await? {
+            ensure!(
+                alert.contains("fix outage-payments first") && !alert.contains("undo"),
+                alert
+            );
+        }
+    }
+    Ok(())
+}
