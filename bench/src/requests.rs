@@ -6,6 +6,7 @@
 
 mod agreement;
 pub(crate) mod cases;
+mod contexts;
 pub(crate) mod delivery;
 mod load;
 pub(crate) mod memory;
@@ -223,6 +224,9 @@ fn bursts(setup: &Setup, measured: &mut [Measured<'_>], rounds: usize) -> Result
     let mut connections = Vec::new();
     for (row, address) in measured.iter_mut().zip(setup.listeners()) {
         let mut opened = Connections::open(address, setup.answers().status())?;
+        if row.case.policy() == Some(Policy::InnerHop) && setup.answers() == Answers::Upstream {
+            opened.requests = contexts::mix_for(address)?;
+        }
         let warmed = opened.burst(WARM_UP);
         warmed.with_context(|| format!("case `{}`", row.case.name))?;
         connections.push(opened);

@@ -195,7 +195,7 @@ fn wait_for(successes: &Successes, due: u64) -> Result<()> {
 }
 
 /// What the upstream received for each request: its name, and the header lines in any order.
-fn received(address: SocketAddr, requests: &[Vec<u8>]) -> Result<Vec<BTreeSet<String>>> {
+pub(super) fn received(address: SocketAddr, requests: &[Vec<u8>]) -> Result<Vec<BTreeSet<String>>> {
     let mut stream = connect(address)?;
     let each = requests.iter().map(|request| one(&mut stream, request));
     each.collect()

@@ -162,6 +162,10 @@ pub(crate) enum Policy {
     Idle,
     /// The same with half of the users on a candidate.
     Releasing,
+    /// As [`Self::Idle`], at the entry of a call chain.
+    FirstHop,
+    /// As [`Self::Releasing`], in the middle of a call chain.
+    InnerHop,
     /// The demo policy with `degrade` and the demo's experiment.
     Experiment,
     /// The demo policy with the routing header alone.
@@ -262,6 +266,13 @@ pub(crate) struct Files<'a> {
 }
 
 impl Case {
+    pub(crate) const fn policy(&self) -> Option<Policy> {
+        match self.kind {
+            Kind::Ombre(policy, _) | Kind::Module { policy, .. } => Some(policy),
+            _ => None,
+        }
+    }
+
     /// The `vm_id`, which separates the VMs of this case from those of others. Also the name of its copy of the module.
     pub(crate) fn vm_id(&self) -> String {
         self.name.replace([' ', ','], "-")

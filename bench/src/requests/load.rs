@@ -15,7 +15,7 @@ const MAX_ANSWER: usize = 64 * 1024;
 /// Open connections to one listener.
 pub(crate) struct Connections {
     streams: Vec<TcpStream>,
-    requests: Vec<Vec<u8>>,
+    pub(super) requests: Vec<Vec<u8>>,
     status: u16,
     sent: usize,
     buffer: Vec<u8>,

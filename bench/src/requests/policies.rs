@@ -25,6 +25,17 @@ pub(crate) fn readme() -> Result<String> {
         .replace("checkout", "demo_v1"))
 }
 
+/// The README's policy with half of the users on a candidate.
+pub(crate) fn releasing() -> Result<String> {
+    Ok(readme()?.replace(
+        "slots: [home, canary], home: home, weight: 10",
+        "candidate: canary, weight: 50",
+    ))
+}
+
+/// A further service, which the shop calls.
+pub(crate) const CALLEE: &str = "  - { name: orders, bind: [orders], behind: [shop], versions: [{ name: v1, cluster: orders }], default: v1 }\n";
+
 /// `envoy/demo-policy.yaml`.
 pub(crate) fn bound() -> Result<String> {
     let path = binaries::workspace().join("envoy/demo-policy.yaml");

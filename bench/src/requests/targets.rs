@@ -10,6 +10,10 @@ pub(super) const RELEASING: &str = "ombre wasm, README, during a release";
 pub(super) const MODULE_RELEASING: &str = "ombre module, README, during a release";
 pub(super) const IDLE: &str = "ombre wasm, README, between releases";
 pub(super) const MODULE_IDLE: &str = "ombre module, README, between releases";
+const FIRST_HOP: &str = "ombre wasm, README, first hop between releases";
+const MODULE_FIRST_HOP: &str = "ombre module, README, first hop between releases";
+const INNER_HOP: &str = "ombre wasm, README, inner hop during a release";
+const MODULE_INNER_HOP: &str = "ombre module, README, inner hop during a release";
 const TWINS: &str = "ombre wasm, twins, 3 routes";
 const MANY_BOUND: &str = "ombre wasm, specifier, 500 routes";
 const MANY_TWINS: &str = "ombre wasm, twins, 500 routes";
@@ -18,7 +22,7 @@ const UNMANAGED: &str = "ombre wasm, unmanaged route";
 const WEIGHTED: &str = "no filter, weighted_clusters";
 const EMPTY: &str = "no-op wasm, SDK, request of no service";
 
-pub(super) const TARGETS: [Target; 10] = [
+pub(super) const TARGETS: [Target; 14] = [
     Target::new(Cost::Total, UNMANAGED, NONE, 1.1),
     Target::new(Cost::Total, BOUND, TWINS, 1.08),
     Target::new(Cost::Total, MANY_BOUND, MANY_TWINS, 0.8),
@@ -29,6 +33,10 @@ pub(super) const TARGETS: [Target; 10] = [
     Target::new(Cost::Added, MODULE_IDLE, LUA_COUNTED, 0.25),
     Target::new(Cost::Total, PROTECTED, BOUND, 1.03),
     Target::new(Cost::Total, MODULE_PROTECTED, MODULE_BOUND, 1.03),
+    Target::new(Cost::Total, FIRST_HOP, IDLE, 1.15),
+    Target::new(Cost::Total, MODULE_FIRST_HOP, MODULE_IDLE, 1.15),
+    Target::new(Cost::Total, INNER_HOP, RELEASING, 1.15),
+    Target::new(Cost::Total, MODULE_INNER_HOP, MODULE_RELEASING, 1.15),
 ];
 
 /// The highest acceptable ratio of the costs of two cases.
@@ -83,6 +91,18 @@ pub(super) fn cases(builds: &[Build]) -> Vec<Case> {
         (LUA_COUNTED, Kind::CountingLua, Frame::Full),
         (RELEASING, wasm(Policy::Releasing), Frame::Specifier(3)),
         (IDLE, wasm(Policy::Idle), Frame::Specifier(3)),
+        (FIRST_HOP, wasm(Policy::FirstHop), Frame::Specifier(3)),
+        (
+            MODULE_FIRST_HOP,
+            module(Policy::FirstHop),
+            Frame::Specifier(3),
+        ),
+        (INNER_HOP, wasm(Policy::InnerHop), Frame::Specifier(3)),
+        (
+            MODULE_INNER_HOP,
+            module(Policy::InnerHop),
+            Frame::Specifier(3),
+        ),
         (PROTECTED, wasm(Policy::Protected), Frame::Specifier(3)),
         (BOUND, wasm(Policy::Bound), Frame::Specifier(3)),
         (TWINS, wasm(Policy::Counted), Frame::Twins(3)),

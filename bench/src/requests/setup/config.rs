@@ -90,10 +90,9 @@ pub(super) fn of(
                 policies::bound()? + "    degrade: { rescue: {} }\n    local_breaker: true\n"
             }
             Policy::Idle => policies::readme()?,
-            Policy::Releasing => policies::readme()?.replace(
-                "slots: [home, canary], home: home, weight: 10",
-                "candidate: canary, weight: 50",
-            ),
+            Policy::Releasing => policies::releasing()?,
+            Policy::FirstHop => policies::readme()? + policies::CALLEE,
+            Policy::InnerHop => policies::releasing()? + "    behind: [shop]\n" + policies::CALLEE,
             Policy::Routing => policies::routing()?,
             Policy::Large => policies::large()?,
             Policy::Rules => policies::rules()?,
