@@ -9,6 +9,8 @@
 
 #[path = "../tests/user_worlds/commits.rs"]
 mod commits;
+#[path = "../tests/fingerprint.rs"]
+mod fingerprint;
 #[expect(dead_code, reason = "the tests use the rest")]
 #[path = "../tests/random.rs"]
 mod random;

@@ -1,6 +1,7 @@
 //! Releases in simulated worlds.
 #![cfg(not(target_arch = "wasm32"))]
 
+mod fingerprint;
 mod random;
 mod realistic_worlds;
 mod release_simulation;

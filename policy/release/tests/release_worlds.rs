@@ -181,6 +181,7 @@ impl World {
 
     fn accept(&mut self, proposals: &[Proposal]) {
         for proposal in proposals {
+            crate::fingerprint::record(&(&proposal.event, &proposal.actions), &proposal.after);
             self.fleet.accept(proposal);
             let alerts = proposal.actions.iter().filter_map(|action| match action {
                 Action::Alert(alert) => Some(*alert),

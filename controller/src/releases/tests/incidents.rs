@@ -10,6 +10,9 @@
 mod cases;
 mod clients;
 mod envoy;
+#[expect(dead_code, reason = "the other simulations use the rest")]
+#[path = "../../../../policy/release/tests/fingerprint.rs"]
+mod fingerprint;
 mod generator;
 mod guarantees;
 mod host;

@@ -151,6 +151,7 @@ impl World {
 
     fn accept(&mut self, proposals: impl IntoIterator<Item = Proposal>) {
         for proposal in proposals {
+            crate::fingerprint::record(&(&proposal.event, &proposal.actions), &proposal.after);
             self.fleet.accept(&proposal);
             for action in proposal.actions {
                 if let (Action::Alert(alert), "0") = (action, &*proposal.service) {

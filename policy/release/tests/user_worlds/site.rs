@@ -336,6 +336,7 @@ impl Site {
 
     pub(crate) fn accept(&mut self, proposals: impl IntoIterator<Item = Proposal>) {
         for proposal in proposals {
+            crate::fingerprint::record(&(&proposal.event, &proposal.actions), &proposal.after);
             self.fleet.accept(&proposal);
             self.highest = self.highest.max(self.share());
             self.was_suspect |= proposal.after.phase.name() == PhaseName::Suspect;

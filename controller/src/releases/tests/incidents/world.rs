@@ -9,6 +9,7 @@ use ombre_release::duration::{Millis, Moment};
 
 use super::clients::{Client, Clients, Request};
 use super::envoy::{Envoy, NODE};
+use super::fingerprint::Fingerprint;
 use super::host::EPOCH;
 use super::pipeline::Pipeline;
 use super::scenario::{Scenario, Service, Slot};
@@ -35,6 +36,7 @@ struct World<'s> {
     sites: Vec<Site<'s>>,
     now: u64,
     next_tick: u64,
+    fingerprint: Option<Fingerprint>,
 }
 
 /// The models of one service.
@@ -86,6 +88,7 @@ impl<'s> World<'s> {
             sites: sites.collect(),
             now: 0,
             next_tick: 0,
+            fingerprint: Fingerprint::new(&format!("incident-{}", scenario.seed)),
         }
     }
 
@@ -196,6 +199,33 @@ impl<'s> World<'s> {
         self.next_tick = self.now + engine.tick(collected).await.as_millis() as u64;
         engine.heartbeats.observe(engine.now());
         self.fetch_documents();
+        self.hash_tick();
+    }
+
+    fn hash_tick(&mut self) {
+        let Some(fingerprint) = &mut self.fingerprint else {
+            return;
+        };
+        let engine = &self.controller.engine;
+        let active = engine.publisher.status().active.unwrap();
+        for site in &self.sites {
+            let service = &site.service.name;
+            fingerprint.add(
+                &active
+                    .compiled
+                    .policy
+                    .slots_of(service, &active.compiled.slots),
+            );
+            if let Some(member) = engine.fleet.member(service) {
+                fingerprint.add_release(&member.release);
+                fingerprint.add(&(
+                    member.rule(),
+                    member.time_left(),
+                    member.open_fault(),
+                    member.stable_fault(),
+                ));
+            }
+        }
     }
 
     fn fetch_documents(&mut self) {
@@ -245,6 +275,9 @@ impl<'s> World<'s> {
             });
         }
         trace.timeline.sort_by_key(|(second, _)| *second);
+        if let Some(mut fingerprint) = self.fingerprint {
+            fingerprint.add(&trace.timeline);
+        }
         trace
     }
 }
