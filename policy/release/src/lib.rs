@@ -2,32 +2,29 @@
 //! collects, stores and publishes. `docs/rollouts.md` explains the phases.
 //! Pure: no clock, socket, file or log.
 
-mod availability;
-pub mod breaker;
 pub mod builds;
 pub mod calendar;
 mod check;
-mod checks;
+mod decide;
+mod detect;
 pub mod duration;
-pub mod evidence;
 pub mod finding;
 pub mod fleet;
-pub mod guardrail;
 pub mod health;
 mod jitter;
 pub mod jobs;
-pub mod judge;
-pub mod lane;
 pub mod machine;
+mod observe;
 pub mod ppm;
-pub mod samples;
 pub mod schema;
 pub mod settings;
-mod slowness;
 mod step_back;
-mod table;
 mod tick;
-pub mod triggers;
 mod unbounded;
-pub mod verdict;
 pub mod wilson;
+
+pub use decide::verdict;
+use detect::checks;
+pub use detect::{breaker, guardrail, judge, triggers};
+use observe::{availability, slowness, table};
+pub use observe::{evidence, lane, samples};

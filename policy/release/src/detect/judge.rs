@@ -14,7 +14,6 @@ mod recent;
 mod trial;
 mod votes;
 
-use super::settings::Settings;
 use super::triggers::drift::{self, DriftCheck};
 use super::triggers::outage::{self, OutageCheck};
 use super::triggers::relative::is_lower;
@@ -24,6 +23,7 @@ use crate::duration::{Millis, Moment};
 use crate::evidence::{Repeats, Retraction, Side, Sides};
 use crate::finding::Check;
 use crate::samples::{Histogram, Sample, Sum, Window};
+use crate::settings::Settings;
 use crate::wilson;
 pub use baseline::Baseline;
 pub use judgement::{Assessment, Confidence, Judgement};
