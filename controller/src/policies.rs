@@ -1,6 +1,7 @@
 //! The policy: its files are watched, loaded and compiled, and the last good version of each is published together
 //! with the decisions.
 
+mod active;
 pub mod automation;
 pub mod compiled;
 pub mod earlier_plan;

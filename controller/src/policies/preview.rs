@@ -17,10 +17,10 @@ use ombre_release::machine::{Event, Outside, Release};
 use serde::Serialize;
 use utoipa::ToSchema;
 
+use super::active::ActivePolicy;
 use super::automation::by_itself_now;
 use super::compiled::{Compiled, Deciders};
 use super::hosts::KnownHosts;
-use super::publish::ActivePolicy;
 use crate::files::StoredFiles;
 use crate::schemas;
 use crate::store::{PolicyFile, StoredRelease};

@@ -28,6 +28,7 @@ use tokio::sync::watch;
 use tokio::task::spawn_blocking;
 use tracing::error;
 
+pub use super::active::ActivePolicy;
 use super::compiled::{Compiled, Deciders};
 use super::earlier_plan::EarlierPlan;
 use super::hosts::KnownHosts;
@@ -43,7 +44,7 @@ pub(crate) use intervene::InterveneError;
 use limited::LimitedPlans;
 use raise::Raises;
 pub use raise::RecoverError;
-pub use status::{ActivePolicy, PublisherStatus, RejectedFile};
+pub use status::{PublisherStatus, RejectedFile};
 
 /// Publishes documents, and knows what is published.
 pub struct Publisher {

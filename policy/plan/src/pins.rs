@@ -3,11 +3,14 @@
 //! A pin to the stable build also records the step in which its page was loaded. A page whose URL had a color records
 //! that instead, and its pin reaches no build that the color would not reach.
 
+pub(crate) mod value;
+
 use serde::{Deserialize, Serialize};
 
-use crate::hash::SLOTS;
 use crate::outcomes::build_tag;
 use crate::request::{Field, RequestView};
+use value::CarriedPin;
+pub(crate) use value::Pin;
 
 /// The attributes of the cookie.
 pub(crate) const ATTRIBUTES: &str = "; Path=/; Max-Age=86400; HttpOnly; SameSite=Lax";
@@ -18,42 +21,6 @@ pub(crate) struct PinPlan {
     pub(crate) cookie: String,
     /// In the order of the versions. Two slots with one build have one tag.
     tags: Vec<u32>,
-}
-
-/// The value of the cookie.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Pin {
-    pub(crate) tag: u32,
-    pub(crate) slot: Option<u32>,
-    /// The candidate's tag and its share in slots, when the page was loaded.
-    step: Option<(u32, u32)>,
-    /// The [`color_tag`] of the color in the page's URL.
-    pub(crate) color: Option<u32>,
-}
-
-/// A pin on its way along a call chain.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct CarriedPin {
-    /// A hash of the cookie's name, which the members of a release group share.
-    cookie: u32,
-    pin: Pin,
-}
-
-impl Pin {
-    /// Whether the calls of a stable page are compared, while the `candidate` has the slots `below`.
-    ///
-    /// Pins keep the calls of older pages from the candidate. At 50 %, it has only a fifth of its users' pages that were
-    /// loaded at 10 %, and none from before the release. The stable version counts the same fraction of its own users'
-    /// pages, so both have the same mix of navigations and calls. The candidate has all pages of the slots below `moved`.
-    pub(crate) fn is_compared(self, candidate: u32, slot: u32, below: u32, moved: u32) -> bool {
-        let loaded_at = match self.step {
-            Some((tag, share)) if tag == candidate => share.max(moved),
-            _ => moved,
-        };
-        let position = u64::from(slot.saturating_sub(below));
-        let stable_slots = u64::from(SLOTS.saturating_sub(below));
-        loaded_at >= below || position * u64::from(below) < stable_slots * u64::from(loaded_at)
-    }
 }
 
 impl PinPlan {

@@ -7,32 +7,11 @@ use ombre_language::decisions;
 use ombre_language::problem::Problems;
 use ombre_plan::document::Revision;
 
-use crate::policies::compiled::{Compiled, Deciders};
-use crate::store::{OverrideEntry, PolicyFile};
+use crate::policies::active::ActivePolicy;
+use crate::store::PolicyFile;
 
 /// The number of earlier decisions that are remembered.
 const MOST_RECENT: usize = 32;
-
-/// The active policy and what holds under it.
-#[derive(Clone)]
-pub struct ActivePolicy {
-    /// The compiled policy.
-    pub compiled: Arc<Compiled>,
-    /// Its revision.
-    pub revision: Revision,
-    /// The revision of the decisions.
-    pub decisions_revision: Revision,
-    /// What holds.
-    pub decided: Arc<decisions::Compiled>,
-    /// Who decided it.
-    pub deciders: Arc<Deciders>,
-    /// The overrides, with who set them.
-    pub overrides: Arc<Vec<OverrideEntry>>,
-    /// The files that it was loaded from.
-    pub files: Arc<Vec<PolicyFile>>,
-    /// When it was loaded.
-    pub loaded_at: SystemTime,
-}
 
 /// A policy file that is not active as it is on the disk.
 #[derive(Clone, Debug)]

@@ -18,7 +18,7 @@ use siphasher::sip128::SipHasher24;
 
 use crate::measuring::{MintedCookie, UnitKey};
 use crate::outcomes::build_tag;
-use crate::pins::CarriedPin;
+use crate::pins::value::CarriedPin;
 
 /// The key of the baggage member.
 pub(crate) const CONTEXT_KEY: &[u8] = b"ombre-context";
