@@ -332,6 +332,14 @@ fn first_assignment_applies_unless_the_chain_maps_the_color() {
 }
 
 #[test]
+fn call_is_counted_for_its_user() {
+    let envoy = Envoy::new(&[&[], &[BEHIND, HALF, "degrade: {}"]]);
+    let call = envoy.call("/b", &envoy.serve("/a", &[ANN]));
+    assert_eq!(call.counted, envoy.serve("/b", &[ANN]).counted);
+    assert_ne!(call.counted, envoy.serve("/b", &[]).counted);
+}
+
+#[test]
 fn lanes_are_reported_apart() {
     let envoy = Envoy::new(&[
         &[HALF, "degrade: {}"],
