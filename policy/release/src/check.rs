@@ -1,4 +1,7 @@
-//! The names of all checks.
+//! The names under which findings are reported, stored, accepted and disabled.
+//!
+//! The enum is released and exhaustive, so it gets no further variant. Several checks share a name, and a new one takes
+//! the nearest: see `detect/checks.rs`.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

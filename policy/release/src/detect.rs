@@ -4,6 +4,7 @@
 //!
 //! A new check is a function in [`checks`].
 
+pub(crate) mod attribution;
 pub mod breaker;
 pub(crate) mod checks;
 pub mod guardrail;

@@ -4,79 +4,34 @@
 //! Nothing here changes a release: each function returns proposals. The caller stores a proposal,
 //! hands it to [`Fleet::accept`], and only then performs its actions.
 
-mod adjust;
-mod concerns;
-mod critical;
-mod declarations;
-mod facts;
-mod findings;
-mod full_share;
 mod groups;
-mod hosts;
-mod judging;
+mod handover;
 mod member;
-mod outages;
-mod pace;
 mod permits;
-mod promotion;
+mod proposal;
 mod reconcile;
-mod routing;
-mod samples;
-mod stable;
-mod takeover;
-mod test_watch;
 
 use std::collections::BTreeMap;
 
+use ombre_plan::outcomes::ExpectedChange;
 use ombre_plan::share::Share;
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::breaker::{BreakerChange, BreakerSet, Watched};
 use crate::duration::Moment;
 use crate::judge::Assessment;
 use crate::machine::{
-    Action, Circuits, Context, Course, Event, HoldContext, HostStatus, Jitter, MovePolicy, Outside,
-    Permit, Release, step_by,
+    Circuits, Context, Event, HoldContext, HostStatus, Jitter, Outside, Permit, Release, step_by,
 };
-use crate::settings::{Settings, Terms};
-pub use critical::CriticalRoute;
-use hosts::HostWatch;
+use crate::observe::outage;
+pub use crate::observe::{ReleaseSamples, RouteSamples, Samples};
+use crate::settings::Terms;
+pub use crate::spec::{Attempt, CriticalRoute, ReleaseSpec};
+pub use crate::trial::preemption::WayBack;
 pub use member::Member;
 pub use permits::{MoveRequest, admit};
+pub use proposal::Proposal;
 pub use reconcile::Reconciled;
-pub use samples::{ReleaseSamples, RouteSamples, Samples};
-pub use takeover::WayBack;
-
-/// What the policy says about the release of one service.
-#[derive(Debug, Clone, PartialEq)]
-pub struct ReleaseSpec {
-    /// The version that is released, and the one that takes over.
-    pub attempt: Attempt,
-    /// The Envoy cluster of the candidate.
-    pub candidate_cluster: String,
-    /// The Envoy cluster of the stable version.
-    pub stable_cluster: String,
-    /// The routes that are judged by themselves, by their names.
-    pub critical: BTreeMap<String, CriticalRoute>,
-    /// How the candidate is judged.
-    pub settings: Settings,
-    /// How it is moved.
-    pub rules: MovePolicy,
-    /// Whether its share is a share of an audience, so that the stable version keeps users at 100 %.
-    pub is_limited: bool,
-}
-
-/// One attempt to release something: another version or another build is another attempt.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct Attempt {
-    /// The version that is released.
-    pub candidate: String,
-    /// Its build, if the policy names one.
-    pub build_id: Option<String>,
-    /// The version that takes over when the candidate fails.
-    pub stable: String,
-}
 
 /// All releases and breakers.
 #[derive(Debug, Clone, Default)]
@@ -90,23 +45,6 @@ pub struct Fleet {
     capacities: BTreeMap<String, Share>,
     /// The breakers of all clusters.
     pub breakers: BreakerSet,
-}
-
-/// A change of one release that waits to be stored.
-#[derive(Debug, Clone, PartialEq)]
-pub struct Proposal {
-    /// The service.
-    pub service: String,
-    /// What led to it; `None` for a release that begins.
-    pub event: Option<Event>,
-    /// What is released.
-    pub attempt: Attempt,
-    /// The state before; `None` for a release that begins.
-    pub before: Option<Release>,
-    /// The state to store.
-    pub after: Release,
-    /// What to do once it is stored, in order.
-    pub actions: Vec<Action>,
 }
 
 /// What a tick found.
@@ -183,6 +121,13 @@ impl Fleet {
         }
     }
 
+    /// Takes the changes that are declared for each service. Call it after [`Fleet::reconcile`].
+    pub fn know_changes<'c>(&mut self, changes: impl Fn(&str) -> &'c [ExpectedChange]) {
+        for (service, member) in &mut self.members {
+            member.declare(changes(service));
+        }
+    }
+
     /// The largest share for which a candidate has ready pods, if ombre scales it.
     #[must_use]
     pub fn capacity(&self, service: &str, member: &Member) -> Option<Share> {
@@ -204,15 +149,14 @@ impl Fleet {
             self.breakers
                 .tick(&samples.clusters, samples.interval, now, samples.jitter())
         };
-        let judged = self.members.iter_mut().map(|(name, member)| {
-            member.observe(samples.guardrails.get(name), now);
-            member.course = Course::Steady;
-            Some(member.judge(name, samples, now)?.assessment)
-        });
-        let mut judged: Vec<_> = judged.collect();
+        let mut judged = Vec::from_iter(
+            self.members
+                .values_mut()
+                .map(|member| member.judge(samples, now)),
+        );
         self.watch_hosts(samples, &judged, now);
         if !samples.early {
-            self.conclude(samples, &mut judged, now);
+            self.decide(samples, &mut judged, now);
         }
         let permits = self.permits(&judged, now);
         let common = Circumstances {
@@ -236,7 +180,7 @@ impl Fleet {
             let mut proposal = self.propose(name, member, event, &circumstances);
             // A member waits for its group, so it stalls with any other.
             let is_stalled = member.is_stalled() || self.peers(name).any(|(_, it)| it.is_stalled());
-            member.amend(&mut proposal, is_stalled, now);
+            handover::add_alerts(member.inputs(), is_stalled, &mut proposal, now);
             proposal.changes().then_some(proposal)
         });
         Ticked {
@@ -257,45 +201,43 @@ impl Fleet {
         Some(self.propose(service, member, event, circumstances))
     }
 
+    /// Asks whether a service's candidate may be rolled back for another job. That takes its whole group along.
+    pub fn request_takeover(&mut self, service: &str, now: Moment) -> WayBack {
+        let group = self
+            .member(service)
+            .and_then(|it| it.spec.rules.group.clone());
+        let affected = self.members.iter_mut().filter(|(name, member)| {
+            let is_peer = group.is_some() && member.spec.rules.group == group;
+            (*name == service || is_peer) && member.release.has_users()
+        });
+        let answers = Vec::from_iter(affected.map(|(_, member)| (member.way_back(now), member)));
+        let worst = answers
+            .iter()
+            .map(|(answer, _)| *answer)
+            .max()
+            .unwrap_or(WayBack::Safe);
+        for (answer, member) in answers {
+            // One member's refusal settles it. The step back of another would take that one's users along.
+            let is_settled = worst == WayBack::Worse && answer != worst;
+            member.set_preemption_request((!is_settled).then_some(now));
+        }
+        worst
+    }
+
     /// Takes over a proposal that was stored.
     pub fn accept(&mut self, proposal: &Proposal) {
         if proposal.event.is_none() {
             self.dormant.remove(&proposal.service);
         }
-        let Some(member) = self.members.get_mut(&proposal.service) else {
-            return;
-        };
-        let before = std::mem::replace(&mut member.release, proposal.after.clone());
-        if before.phase.share() != member.release.phase.share() {
-            member.begin_step(before.phase.name());
-        } else if before.diversion().is_some() && member.release.diversion().is_none() {
-            member.begin_parts();
-        }
-        if before.test() != member.release.test() {
-            member.test = Default::default();
-        }
-        if member.release.test().is_none() {
-            member.inquiry.running = None;
-        }
-        if before.record != member.release.record {
-            member.recorded = member.ticked;
-        }
-        if before.accepted != member.release.accepted
-            || before.record.accepted != member.release.record.accepted
-        {
-            member.settle();
-        }
-        member.attempt = proposal.attempt.clone();
-        if proposal.actions.contains(&Action::ForgetEvidence) {
-            member.forget();
-            member.hosts = HostWatch::default();
+        if let Some(member) = self.members.get_mut(&proposal.service) {
+            member.accept(proposal);
         }
     }
 
     /// Judges a release in step with a controller that judged it last at this time.
     pub fn follow_judgements(&mut self, service: &str, judged: Moment) {
         if let Some(member) = self.members.get_mut(service) {
-            member.judge.follow(judged);
+            member.follow_judgements(judged);
         }
     }
 
@@ -310,18 +252,18 @@ impl Fleet {
     #[must_use]
     pub fn suspects_outage(&self) -> bool {
         let mut members = self.members.values();
-        members.any(|member| member.is_judged() && member.suspects_outage())
+        members.any(|member| member.is_judged() && member.observed().suspects_outage())
     }
 
     /// The breakers of both versions of a release. A cluster also serves other services, and users who are set aside: where
     /// filters report, its breaker counts only if the release's own requests fail too.
     #[must_use]
     pub fn circuits(&self, member: &Member) -> Circuits {
-        let circuit = |cluster: &str, own: &Watched| match member.stage.has_rows() {
+        let circuit = |cluster: &str, own: &Watched| match member.observed().evidence.has_rows() {
             true => own.confirms(self.breakers.circuit(cluster)),
             false => self.breakers.circuit(cluster),
         };
-        let [candidate, stable] = &member.breakers;
+        let [candidate, stable] = &member.observed().breakers;
         Circuits {
             candidate: circuit(&member.spec.candidate_cluster, candidate),
             stable: circuit(&member.spec.stable_cluster, stable),
@@ -346,28 +288,30 @@ impl Fleet {
         event: Event,
         circumstances: &Circumstances,
     ) -> Proposal {
+        let (inputs, now) = (member.inputs(), circumstances.now);
         let context = Context {
             policy: &member.spec.rules,
-            now: circumstances.now,
+            now,
             jitter: circumstances.jitter,
             confirmed: circumstances.confirmed,
             circuits: self.circuits(member),
-            recent: member
-                .judge
-                .recent(circumstances.now, release.watched_since()),
+            recent: member.observed().judge.recent(now, release.watched_since()),
             unseen: circumstances.unseen,
             outside: Outside {
-                hosts: member.hosts.evidence(self.hosts.get(service).copied()),
-                routing: member.routing.routing(),
+                hosts: member
+                    .observed()
+                    .hosts
+                    .evidence(self.hosts.get(service).copied()),
+                routing: member.observed().routing.routing(),
                 capacity: self.capacity(service, member),
-                ..member.outside(circumstances.outside, circumstances.now)
+                ..member.outside(circumstances.outside, now)
             },
         };
         let (after, actions) = step_by(
             release,
             &event,
             &context,
-            member.evidence(circumstances.now),
+            handover::evidence(inputs, member.course, now),
         );
         let mut proposal = Proposal {
             service: service.to_owned(),
@@ -377,12 +321,18 @@ impl Fleet {
             after,
             actions,
         };
-        member.note_baseline(&mut proposal, circumstances.now);
-        member.note_evidence(&mut proposal, circumstances.now);
+        handover::add_baseline(inputs, &mut proposal.after, now);
+        handover::add_advice(inputs, &mut proposal.after, now);
+        handover::add_checkpoint(
+            inputs,
+            member.schedule(),
+            now.since(member.recorded),
+            &mut proposal,
+        );
         proposal
     }
 
-    fn conclude(&mut self, samples: &Samples, judged: &mut [Option<Assessment>], now: Moment) {
+    fn decide(&mut self, samples: &Samples, judged: &mut [Option<Assessment>], now: Moment) {
         let holds = Vec::from_iter(self.members.iter().map(|(service, member)| {
             member.terms.within?;
             Some(member.release.holds(&HoldContext {
@@ -402,37 +352,30 @@ impl Fleet {
             .members
             .values()
             .filter_map(|it| Some((it.spec.rules.group.as_ref()?, it)));
-        let stranded = grouped
-            .filter(|(_, it)| it.release.has_users() && it.stranded_on_stable(now).is_some());
+        let stranded = grouped.filter(|(_, it)| {
+            it.release.has_users()
+                && outage::stranded_on_stable(it.view(), it.observed(), now).is_some()
+        });
         let stranded = Vec::from_iter(stranded.map(|(group, _)| Some(group.clone())));
         for ((member, assessment), holds) in self.members.values_mut().zip(judged).zip(holds) {
             let holds = holds.unwrap_or_default();
-            member.run_clock(&holds, now);
-            if assessment.is_some() {
-                *assessment =
-                    member.conclude(&holds, stranded.contains(&member.spec.rules.group), now);
-            }
+            let is_group_stranded = stranded.contains(&member.spec.rules.group);
+            *assessment = member.decide(assessment.is_some(), &holds, is_group_stranded, now);
         }
     }
 
     fn watch_hosts(&mut self, samples: &Samples, judged: &[Option<Assessment>], now: Moment) {
         self.hosts.clone_from(&samples.hosts);
         self.capacities.clone_from(&samples.capacities);
-        for ((service, member), assessment) in self.members.iter_mut().zip(judged) {
-            let fired = match (assessment, &member.judgement) {
-                (Some(Assessment::Fired(trigger)), Some(it)) => Some((*trigger, it.span)),
-                _ => None,
-            };
-            let settings = &member.spec.settings;
-            member
-                .hosts
-                .observe((service, samples), settings, fired, now);
+        for (member, assessment) in self.members.values_mut().zip(judged) {
+            member.observe_hosts(samples, *assessment, now);
         }
     }
 
     fn permits(&mut self, judged: &[Option<Assessment>], now: Moment) -> Vec<Permit> {
         let members = self.members.values().zip(judged);
-        let requests = members.map(|(member, assessment)| member.move_request(*assessment, now));
+        let requests =
+            members.map(|(member, assessment)| MoveRequest::of(member.inputs(), *assessment, now));
         let requests: Vec<MoveRequest> = requests.collect();
         let permits = admit(&requests, now);
         let answers = requests.iter().zip(&permits);
@@ -445,14 +388,6 @@ impl Fleet {
             }
         }
         permits
-    }
-}
-
-impl Proposal {
-    /// Whether there is anything to store or to do.
-    #[must_use]
-    pub fn changes(&self) -> bool {
-        self.before.as_ref() != Some(&self.after) || !self.actions.is_empty()
     }
 }
 

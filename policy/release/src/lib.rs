@@ -1,12 +1,16 @@
 //! How a release is judged and moved. Samples and the time come in, decisions go out; the controller
 //! collects, stores and publishes. `docs/rollouts.md` explains the phases.
 //! Pure: no clock, socket, file or log.
+//!
+//! A tick passes through the stages `observe` (which runs the detectors in `detect`), `diagnose`, `trial`, `decide` and
+//! [`machine`]. Start reading at `fleet/member/tick.rs`, which calls them.
 
 pub mod builds;
 pub mod calendar;
 mod check;
 mod decide;
 mod detect;
+mod diagnose;
 pub mod duration;
 pub mod finding;
 pub mod fleet;
@@ -18,9 +22,11 @@ mod observe;
 pub mod ppm;
 pub mod schema;
 pub mod settings;
-mod step_back;
+mod spec;
 mod tick;
+mod trial;
 mod unbounded;
+mod view;
 pub mod wilson;
 
 pub use decide::verdict;

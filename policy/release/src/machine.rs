@@ -1,5 +1,9 @@
-//! The state machine of a release. A step is pure: the controller stores the new state, then performs
-//! the actions in their order.
+//! The last stage: the state machine of a release. Its input is an event, such as a decision or a command, and its output
+//! is the next state with a list of actions. A step is pure: the controller stores the new state, then performs the
+//! actions in their order.
+//!
+//! Two mechanisms lower a share by themselves: a trial (`trial.rs`) before a rollback is decided, and the guarded
+//! rollback (`rollback.rs`) after it.
 //!
 //! ```text
 //! Stable -> Suspect -> Freezing -> Draining -> Preparing -> FailedBack -> Verifying -> Ramping -> Stable
@@ -12,13 +16,10 @@
 mod accept;
 mod acquittal;
 mod action;
-mod after_fail_back;
 mod approval;
 mod command;
 mod compat;
 mod decision;
-mod diversion;
-mod doubt;
 mod earlier;
 mod event;
 mod evidence;
@@ -31,15 +32,15 @@ mod hosts;
 mod moves;
 mod outcome;
 mod phase;
-mod probe;
 mod reach;
-mod receiver;
 mod record;
 mod restart;
+mod rollback;
 mod rules;
 mod state;
 mod step_hold;
-pub(crate) mod trial;
+mod trial;
+mod trial_record;
 mod weight;
 
 pub use crate::jitter::Jitter;
@@ -48,7 +49,6 @@ pub use action::{Action, Alert, CommandRefusal, Transition};
 pub use approval::{Approval, GateAnswer, StepApproval};
 pub use command::{Command, CommandRequest, Expected};
 pub use decision::{DecisionId, Diversion, Frozen, MovedBy, ReleaseDecision, Serial};
-pub use doubt::{Probe, Test, TestResult, TestVerdict};
 pub use earlier::{Beginning, EarlierRelease};
 pub use event::{Circuits, Context, Event, GroupMove, Permit};
 pub use gate_rule::{GateCall, GateMoment, GateRule, OnError};
@@ -62,12 +62,14 @@ pub(crate) use restart::OLDEST_EVIDENCE;
 pub use rules::{MovePolicy, Ramp, Retry, RolloutQuorum, ShadowStep};
 pub use state::{Pause, PendingEdit, Release, StableFailed, StepTime, Unconfirmed};
 pub use step_hold::{Outside, StepHold};
+pub use trial_record::{Probe, Test, TestResult, TestVerdict};
 
 use ombre_plan::share::Share;
 
+use crate::detect::attribution::Conclusion;
 use crate::duration::Millis;
 use crate::evidence::Sides;
-use crate::finding::Finding;
+use crate::finding::{Count, Finding};
 use crate::judge::{Assessment, Confidence};
 use crate::samples::Sum;
 
@@ -79,10 +81,7 @@ pub use compat::step;
 pub(crate) struct Evidence<'a> {
     /// Those of the last judgement.
     pub(crate) findings: &'a [Finding],
-    /// Whether the policy allows tests.
-    pub(crate) may_test: bool,
-    /// What the running test has shown.
-    pub(crate) test: Option<TestResult>,
+    pub(crate) trial: TrialOrder<'a>,
     /// Both versions since the share last changed, during a probe.
     pub(crate) since_move: Sides<Sum>,
     /// The longest time that the recent evidence covers.
@@ -92,7 +91,6 @@ pub(crate) struct Evidence<'a> {
     pub(crate) course: Course,
     /// Whether the policy sets `hold`.
     pub(crate) has_hold: bool,
-    pub(crate) step_back: Option<StepBackOrder<'a>>,
     pub(crate) stable: StableNow,
     /// The faults at 100% that only a step back can attribute.
     pub(crate) uncompared: &'a [Finding],
@@ -130,14 +128,27 @@ pub(crate) enum StableNow {
     Unknown,
 }
 
-/// A [step back](crate::step_back) to begin, or to continue.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct StepBackOrder<'a> {
-    /// `None` for a takeover.
-    pub(crate) fault: Option<&'a Finding>,
+/// How to begin, continue or end a [trial](crate::trial).
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct TrialOrder<'a> {
+    /// Whether the policy allows trials.
+    pub(crate) is_enabled: bool,
+    pub(crate) moves: TrialMove<'a>,
+    /// What the running trial has shown, and by which requests.
+    pub(crate) concluded: Option<(Conclusion, Count)>,
+}
 
-    /// What is left of the candidate's share.
-    pub(crate) share: Share,
+/// The requests that a trial moves.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) enum TrialMove<'a> {
+    /// Those of a finding that asks for a trial, if there is one.
+    #[default]
+    Retest,
+    /// Those above this share. A step back for a preemption has no fault.
+    StepBack {
+        fault: Option<&'a Finding>,
+        share: Share,
+    },
 }
 
 /// A step under way.
@@ -197,7 +208,7 @@ pub(crate) fn step_by(
             assessment: Assessment::Unknown(_),
             ..
         } => step.end_late_try(),
-        Event::Clock | Event::Judged { .. } => step.watch_stable(),
+        Event::Clock | Event::Judged { .. } => step.guard_rollback(),
         _ => {}
     }
     match event {
@@ -225,13 +236,13 @@ pub(crate) fn step_by(
         Event::Edited => step.edited(),
         Event::Group(wanted) => step.follow_group(wanted),
     }
-    step.watch_test(matches!(event, Event::Restarted));
+    step.follow_trial(matches!(event, Event::Restarted));
     if let Event::Judged { assessment, .. } = event
         && !matches!(assessment, Assessment::Unknown(_) | Assessment::Fired(_))
         && before.test().is_none()
         && before.phase.share() == step.release.phase.share()
     {
-        step.begin_test();
+        step.begin_trial();
     }
     step.end_host_wait();
     step.expire();

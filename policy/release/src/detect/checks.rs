@@ -1,4 +1,8 @@
 //! The checks that read the [`Table`]. Each is a function from one [`Part`] of the traffic to findings.
+//!
+//! To add one, write such a function in `checks/`, and list it in [`OF_PROFILES`]. If it needs a new count, add that to
+//! the [`Profile`]. Its finding uses an existing `Check` and `Measure`, as the three checks in `shape.rs` share
+//! `Check::Shape`, so no public enum changes. Later stages need no change either: they act on the finding's level.
 
 mod affected;
 mod bursts;

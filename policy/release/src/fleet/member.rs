@@ -1,31 +1,28 @@
-//! One release with everything that a tick needs: its judges, its guardrails, and what they found.
+//! One release with its stages. This file answers the controller's questions about it, and [`tick`] runs the stages.
+
+mod tick;
 
 use std::collections::BTreeMap;
 
-use super::concerns::ConcernAlerts;
-use super::critical::CriticalRoutes;
-use super::declarations::Declarations;
-use super::full_share::Inquiry;
-use super::hosts::HostWatch;
-use super::pace::Clock;
-use super::routing::RoutingWatch;
-use super::test_watch::TestWatch;
-use super::{Attempt, ReleaseSpec};
-use crate::availability::Availability;
-use crate::breaker::Watched;
-use crate::duration::Moment;
-use crate::evidence::{Concern, EvidenceStage, Sides, StableFault};
-use crate::finding::{Count, Finding};
-use crate::guardrail::{GuardrailStatus, Guardrails, Reading};
-use crate::judge::{Assessment, Judge, Judgement};
-use crate::machine::{
-    Course, GateRule, OLDEST_EVIDENCE, Outside, Permit, PhaseName, Ramp, Release, StepHold,
-};
+use ombre_plan::outcomes::ExpectedChange;
+
+use crate::decide::{Inputs, Schedule};
+use crate::diagnose::{self, Diagnosis};
+use crate::duration::{Millis, Moment};
+use crate::evidence::{Concern, Sides, StableFault};
+use crate::finding::{Count, Finding, Level, Measure};
+use crate::guardrail::GuardrailStatus;
+use crate::judge::Judgement;
+use crate::machine::{Course, GateRule, Outside, Permit, PhaseName, Release, StepHold};
+use crate::observe::{Observations, outage};
 use crate::samples::Ending;
 use crate::settings::Terms;
-use crate::slowness::Slowness;
-use crate::table::{Culprit, EndpointTable, Seen, Table};
+use crate::spec::{Attempt, ReleaseSpec};
+use crate::table::{Culprit, EndpointTable, Seen};
+use crate::trial::Trials;
+use crate::trial::preemption::{self, WayBack};
 use crate::verdict::Rule;
+use crate::view::ReleaseView;
 
 /// A release with everything that a tick needs.
 #[derive(Debug, Clone)]
@@ -40,91 +37,57 @@ pub struct Member {
     pub judgement: Option<Judgement>,
     /// What else the policy says about it.
     pub terms: Terms,
-    pub(super) service: String,
+    service: String,
     pub(super) names: Option<Attempt>,
+    declared: Vec<ExpectedChange>,
     /// Since when this controller judges it.
-    pub(super) started: Moment,
+    started: Moment,
     /// Since when this controller has seen the candidate with a share.
     pub(crate) has_users_since: Option<Moment>,
-    pub(super) clock: Clock,
-    pub(super) slowness: Slowness,
-    pub(super) declarations: Declarations,
-    /// What the verdict of this tick asks for beside its assessment.
-    pub(super) course: Course,
-    pub(super) rule: Option<Rule>,
-    pub(super) availability: Availability,
-    pub(super) inquiry: Inquiry,
-    /// When a job last asked for its slot.
-    pub(super) takeover_requested: Option<Moment>,
-    pub(super) stable_fault: Option<StableFault>,
-    /// Since when the candidate's responses have been empty or wrongly typed.
-    pub(super) misshapen: Option<Moment>,
     /// When the evidence about its build was last stored.
     pub(super) recorded: Moment,
-    pub(super) stage: EvidenceStage,
-    pub(super) judge: Judge,
-    /// Also gets the requests that the rollout did not decide, which can show an outage.
-    pub(super) whole: Judge,
-    /// The breakers of its own requests: the candidate's and the stable version's.
-    pub(super) breakers: [Watched; 2],
-    pub(super) alerts: ConcernAlerts,
-    pub(super) critical: CriticalRoutes,
-    pub(super) guardrails: Guardrails,
-    pub(super) ticked: Moment,
-    pub(super) hosts: HostWatch,
-    pub(super) routing: RoutingWatch,
-    pub(super) test: TestWatch,
-    /// Whether the stable version had requests when all of them were judged last.
-    pub(super) stable_serves: bool,
+    pub(super) stages: Stages,
+    rule: Option<Rule>,
+    /// What the decision of this tick asks for beside its assessment.
+    pub(super) course: Course,
     /// Why it does not fail back although a trigger fired.
     pub(super) deferred: Option<Permit>,
 }
 
+/// In the order of a tick. Each reads those before it, and writes only its own fields.
+#[derive(Debug, Clone)]
+pub(super) struct Stages {
+    pub(super) observed: Observations,
+    diagnosis: Diagnosis,
+    trials: Trials,
+    schedule: Schedule,
+}
+
 impl Member {
     pub(super) fn new(service: &str, release: Release, spec: ReleaseSpec, now: Moment) -> Self {
-        let mut judge = Judge::new(spec.settings.clone());
-        let step = release.evidence.as_ref();
-        let step = step.filter(|step| now.since(step.at) <= OLDEST_EVIDENCE);
-        judge.resume(step, release.stable_before, release.baseline.as_ref());
-        let mut member = Self {
+        let stages = Stages {
+            observed: Observations::new(&release, &spec, now),
+            diagnosis: Diagnosis::default(),
+            trials: Trials::default(),
+            schedule: Schedule::resume(release.record.spent),
+        };
+        Self {
             attempt: spec.attempt.clone(),
             release,
+            spec,
+            judgement: None,
             terms: Terms::default(),
             service: service.to_owned(),
             names: None,
+            declared: Vec::new(),
             started: now,
             has_users_since: None,
-            clock: Clock::default(),
-            slowness: Slowness::default(),
-            declarations: Declarations::default(),
-            course: Course::Steady,
-            rule: None,
-            availability: Availability::default(),
-            inquiry: Inquiry::default(),
-            takeover_requested: None,
-            stable_fault: None,
-            misshapen: None,
             recorded: now,
-            stage: EvidenceStage::default(),
-            judge,
-            whole: Judge::of_outages(&spec.settings),
-            breakers: Default::default(),
-            alerts: ConcernAlerts::default(),
-            critical: CriticalRoutes::default(),
-            guardrails: Guardrails::default(),
-            spec,
-            judgement: None,
-            ticked: now,
-            hosts: HostWatch::default(),
-            routing: RoutingWatch::default(),
-            stable_serves: false,
+            stages,
+            rule: None,
+            course: Course::Steady,
             deferred: None,
-            test: TestWatch::default(),
-        };
-        member.stage.table = Table::restore(member.release.record.table.clone());
-        member.clock.spent = member.release.record.spent;
-        member.begin_parts();
-        member
+        }
     }
 
     /// Its service.
@@ -142,19 +105,19 @@ impl Member {
     /// What was seen of its build.
     #[must_use]
     pub fn seen(&self) -> Seen {
-        self.stage.table.seen()
+        self.observed().table().seen()
     }
 
     /// The changes that do not hold the release, each as a clause that begins with its endpoint.
     #[must_use]
     pub fn minor_changes(&self) -> Vec<String> {
-        self.stage.table.minor_changes()
+        self.observed().table().minor_changes()
     }
 
     /// What both builds did at each endpoint, without warnings.
     #[must_use]
     pub fn endpoints(&self) -> EndpointTable {
-        let table = &self.stage.table;
+        let table = self.observed().table();
         let judgement = self.judgement.as_ref();
         let exemplars = judgement
             .iter()
@@ -182,16 +145,15 @@ impl Member {
     /// The endpoints that have the fault of a finding about a wider scope.
     #[must_use]
     pub fn culprits(&self, finding: &Finding) -> Vec<Culprit> {
-        self.stage
-            .table
+        self.observed()
+            .table()
             .culprits(finding, &self.spec.settings.limits)
     }
 
     /// The users that a finding affects at each version, if filters report them.
     #[must_use]
     pub fn affected_users(&self, finding: &Finding) -> Option<Sides<Count>> {
-        let (entry, answer, _) = self.stage.table.cell_of(finding, &self.spec.settings)?;
-        Some(entry.users(answer)).filter(|users| users.candidate.hits > 0)
+        self.observed().affected_users(self.view(), finding)
     }
 
     /// Why it does not fail back although a trigger fired: other services move, or too many fail at once.
@@ -202,31 +164,19 @@ impl Member {
 
     /// What holds its ramp although the totals are good. A candidate that has failed back, or is unused, has none.
     pub fn concerns(&self) -> impl Iterator<Item = Concern> {
-        let is_tried = matches!(
-            self.release.phase.name(),
-            PhaseName::Stable | PhaseName::Ramping | PhaseName::Verifying
-        );
-        let is_good =
-            |it: &&Judgement| matches!(it.assessment, Assessment::Quiet(_) | Assessment::Idle);
-        let judgement = self.judgement.as_ref().filter(is_good);
-        let judgement = judgement.filter(|_| is_tried && !self.release.is_idle());
-        judgement.into_iter().flat_map(Judgement::concerns)
+        self.view().concerns()
     }
 
     /// How the requests that filters have reported for this release ended.
     #[must_use]
     pub const fn endings(&self) -> &Sides<BTreeMap<Ending, u64>> {
-        self.stage.endings()
-    }
-
-    pub(super) fn suspects_outage(&self) -> bool {
-        self.judge.suspects_outage() || self.stage.fails_undecided() && self.whole.suspects_outage()
+        self.observed().evidence.endings()
     }
 
     /// The values of its guardrails.
     #[must_use]
     pub fn guardrails(&self) -> &[GuardrailStatus] {
-        &self.guardrails.statuses
+        &self.observed().guardrails.statuses
     }
 
     /// The gates that are to be asked now. Those that fail a candidate back are asked while it gets more users.
@@ -258,7 +208,11 @@ impl Member {
     #[must_use]
     pub fn outside(&self, outside: Outside, now: Moment) -> Outside {
         let has_users = self.release.has_users();
-        let hold = || self.guardrails.hold(&self.spec.rules.guardrails, now);
+        let hold = || {
+            self.observed()
+                .guardrails
+                .hold(&self.spec.rules.guardrails, now)
+        };
         Outside {
             blackout: outside.blackout && !self.terms.is_urgent,
             guardrail: has_users.then(hold).flatten(),
@@ -269,16 +223,165 @@ impl Member {
     /// Whether the candidate is judged at all.
     #[must_use]
     pub fn is_judged(&self) -> bool {
-        self.spec.rules.ramp != Ramp::Unguarded
+        self.view().is_judged()
     }
 
-    /// Takes over what other systems measured.
-    pub(super) fn observe(&mut self, new: Option<&BTreeMap<String, Reading>>, now: Moment) {
-        let users = Sides {
-            candidate: self.release.has_users(),
-            stable: self.stable_serves,
-        };
-        let rules = &self.spec.rules.guardrails;
-        self.guardrails.observe(rules, new, users, now);
+    /// The rule of the last verdict.
+    #[must_use]
+    pub const fn rule(&self) -> Option<Rule> {
+        self.rule
+    }
+
+    /// The declared changes that are in force: those of the policy, and those of the build.
+    #[must_use]
+    pub fn declared(&self) -> &[ExpectedChange] {
+        &self.declared
+    }
+
+    /// Whether `ombre accept` would settle all that holds it.
+    #[must_use]
+    pub fn awaits_acceptance(&self) -> bool {
+        let findings = self.judgement.iter().flat_map(|it| &it.findings);
+        let mut holding = findings.filter(|it| it.level >= Level::Hold).peekable();
+        holding.peek().is_some()
+            && self.release.test().is_none()
+            && holding.all(|it| it.is_acceptable() && it.measure != Measure::Failed)
+    }
+
+    /// Whether a hotfix denies or throttles some requests, which may be what it is for.
+    #[must_use]
+    pub fn may_be_the_fix(&self, finding: &Finding) -> bool {
+        diagnose::may_be_the_fix(self.view(), self.observed(), finding)
+    }
+
+    /// Whether the build's smoke test is the only traffic that either version has had.
+    #[must_use]
+    pub fn has_only_smoke_test(&self) -> bool {
+        self.inputs().has_only_smoke_test()
+    }
+
+    /// Whether neither version has failed or delayed more than a few of its newest requests.
+    #[must_use]
+    pub fn are_both_well(&self, now: Moment) -> bool {
+        outage::are_both_healthy(self.view(), self.observed(), now)
+    }
+
+    /// The fault of the stable version that the candidate does not have. Only a release with a deadline looks for one.
+    #[must_use]
+    pub fn stable_fault(&self) -> Option<&StableFault> {
+        self.stages.diagnosis.stable.fault(self.observed())
+    }
+
+    /// Whether it fixes a fault that the stable version had when it last had users, and may still get the rest of them.
+    #[must_use]
+    pub fn is_needed(&self, now: Moment) -> bool {
+        self.release.failed.is_none()
+            && (self.inputs().stable_fault().is_some()
+                || outage::is_stable_out(self.observed(), now))
+    }
+
+    /// A fault that keeps the build from replacing the stable one, because that may not have it.
+    #[must_use]
+    pub fn open_fault(&self) -> Option<&Finding> {
+        self.stages
+            .trials
+            .faults
+            .unexcused(self.view(), self.observed())
+    }
+
+    /// The users who fared no better on the stable version in a test. With a deadline, they do not hold the ramp.
+    pub fn excused_users(&self) -> impl Iterator<Item = u32> {
+        self.view().excused_users()
+    }
+
+    /// What is known of the stable version for a takeover.
+    #[must_use]
+    pub fn way_back(&self, now: Moment) -> WayBack {
+        preemption::way_back(
+            self.view(),
+            self.observed(),
+            &self.stages.diagnosis,
+            &self.stages.trials,
+            now,
+        )
+    }
+
+    /// The rest of the watch, once the build is promoted. It is zero while failed requests, a pause or a blackout prolong
+    /// it, and `None` when it is over.
+    #[must_use]
+    pub fn watch_left(&self, now: Moment, is_blackout: bool) -> Option<Millis> {
+        self.stages
+            .trials
+            .watch_left(self.view(), self.observed(), now, is_blackout)
+    }
+
+    /// The time that is left until the deadline, if the release has one and its ramp is under way.
+    #[must_use]
+    pub fn time_left(&self) -> Option<Millis> {
+        self.schedule().time_left(self.view())
+    }
+
+    /// The time until the schedule has the next step. Each step gets time in proportion to the users that the next one
+    /// adds, as far as that leaves every later step its `hold`.
+    #[must_use]
+    pub fn time_to_step(&self) -> Option<Millis> {
+        self.schedule().time_to_step(self.view())
+    }
+
+    /// Whether time does not count towards the deadline now, because the release waits.
+    #[must_use]
+    pub fn is_deadline_paused(&self) -> bool {
+        !self.schedule().is_running()
+    }
+
+    /// Whether no request has reached the candidate by its deadline, and it stays until one does.
+    #[must_use]
+    pub fn awaits_traffic(&self) -> bool {
+        self.schedule().awaits_traffic(self.view())
+    }
+
+    /// Whether the rest of the deadline is just long enough for one of a few users to come back.
+    pub(crate) fn is_last_chance(&self) -> bool {
+        self.schedule().is_last_chance(self.view())
+    }
+
+    /// Whether open pages should leave the stable version. `None` while its requests do not tell.
+    pub(crate) fn suspends_pins(&self, now: Moment) -> Option<bool> {
+        let has_all_users = self.stages.trials.has_all_users(self.view());
+        outage::suspends_pins(self.view(), self.observed(), has_all_users, now)
+    }
+
+    /// Whether it has waited for so long that its pipeline should end.
+    pub(super) fn is_stalled(&self) -> bool {
+        self.schedule().is_stalled(self.view())
+    }
+
+    pub(super) fn view(&self) -> ReleaseView<'_> {
+        ReleaseView {
+            service: &self.service,
+            release: &self.release,
+            spec: &self.spec,
+            terms: &self.terms,
+            declared: &self.declared,
+            judgement: self.judgement.as_ref(),
+            started: self.started,
+        }
+    }
+
+    pub(super) fn inputs(&self) -> Inputs<'_> {
+        Inputs {
+            view: self.view(),
+            observed: &self.stages.observed,
+            diagnosis: &self.stages.diagnosis,
+            trials: &self.stages.trials,
+        }
+    }
+
+    pub(super) const fn observed(&self) -> &Observations {
+        &self.stages.observed
+    }
+
+    pub(super) const fn schedule(&self) -> &Schedule {
+        &self.stages.schedule
     }
 }

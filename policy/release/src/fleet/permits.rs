@@ -3,10 +3,11 @@
 
 use ombre_plan::share::Share;
 
-use super::Member;
+use crate::decide::Inputs;
 use crate::duration::{Millis, Moment};
 use crate::judge::{Assessment, Judgement};
 use crate::machine::{Cause, Permit, Phase};
+use crate::observe::outage;
 use crate::triggers::Trigger;
 
 /// Moves are counted over this span. With [`BURST`] it allows one move a minute on average.
@@ -35,46 +36,52 @@ pub struct MoveRequest {
     pub max_concurrent: Share,
 }
 
-impl Member {
-    pub(super) fn move_request(&self, assessment: Option<Assessment>, now: Moment) -> MoveRequest {
+impl MoveRequest {
+    pub(super) fn of(inputs: Inputs<'_>, assessment: Option<Assessment>, now: Moment) -> Self {
+        let Inputs {
+            view,
+            observed,
+            trials,
+            ..
+        } = inputs;
         let fired = match assessment {
             Some(Assessment::Fired(trigger)) => Some(trigger),
             _ => None,
         };
-        let wants = fired.is_some_and(|trigger| self.release.may_fail_back(now, trigger));
-        let judgement = self.judgement.as_ref();
-        let is_probed = !self.spec.rules.sync_log;
+        let wants = fired.is_some_and(|trigger| view.release.may_fail_back(now, trigger));
+        let judgement = view.judgement;
+        let is_probed = !view.spec.rules.sync_log;
         // A fault that services share would show at this one's stable version too. At 100%, the probe asks it first.
         let is_own = || {
-            self.stage.has_rows()
-                && (self.is_stable_well(now)
-                    || is_probed && self.terms.within.is_some() && self.has_all_users())
+            observed.evidence.has_rows()
+                && (outage::is_stable_healthy(observed, now)
+                    || is_probed && view.has_deadline() && trials.has_all_users(view))
         };
-        MoveRequest {
+        Self {
             wants,
             is_certain: wants && (judgement.is_some_and(|it| it.is_certain(is_probed)) || is_own()),
             severity: judgement.map_or(0.0, Judgement::severity),
-            moving: self.release.is_failing_back(),
-            tripped: match self.release.phase {
+            moving: view.release.is_failing_back(),
+            tripped: match view.release.phase {
                 Phase::Lowering { since, .. } => Some(since),
                 // A withdrawal shows no fault.
-                _ if self.release.record.inconclusive => None,
+                _ if view.release.record.inconclusive => None,
                 // A value of another system says nothing about a cause that services share.
                 Phase::FailedBack {
                     cause: Cause::Trigger(Trigger::Guardrail),
                     ..
                 } => None,
                 _ => {
-                    let unreachable = self.release.reach.fail_backs.last();
-                    self.release.trips.last().max(unreachable).copied()
+                    let unreachable = view.release.reach.fail_backs.last();
+                    view.release.trips.last().max(unreachable).copied()
                 }
             },
-            breached: match self.release.phase {
+            breached: match view.release.phase {
                 _ if fired == Some(Trigger::Guardrail) => None,
                 Phase::Suspect { since, .. } => Some(since),
                 _ => fired.map(|_| now),
             },
-            max_concurrent: self.spec.settings.guards.max_concurrent,
+            max_concurrent: view.spec.settings.guards.max_concurrent,
         }
     }
 }

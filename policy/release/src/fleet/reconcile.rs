@@ -5,10 +5,8 @@ use std::collections::BTreeMap;
 
 use ombre_plan::share::Share;
 
-use super::critical::CriticalRoutes;
 use super::{Attempt, Circumstances, Fleet, Member, Proposal, ReleaseSpec};
 use crate::duration::Moment;
-use crate::judge::Judge;
 use crate::machine::{Beginning, EarlierRelease, Event, HostStatus, MovedBy, PhaseName, Release};
 
 /// How many earlier releases of a service are kept.
@@ -21,25 +19,6 @@ pub struct Reconciled {
     pub proposals: Vec<Proposal>,
     /// Services in a fail-back. They follow the policy when it has ended: reconcile again then.
     pub waiting: Vec<String>,
-}
-
-impl Attempt {
-    /// Whether both release the same build of the same version. Another stable version is no new
-    /// attempt, and neither is a build that is named on one side only: it may be the same.
-    #[must_use]
-    pub fn is_same_candidate(&self, other: &Self) -> bool {
-        let same_build = match (&self.build_id, &other.build_id) {
-            (Some(one), Some(other)) => one == other,
-            _ => true,
-        };
-        self.candidate == other.candidate && same_build
-    }
-
-    /// Whether this candidate, which had this share, is the stable version of the next one.
-    #[must_use]
-    pub fn is_succeeded_by(&self, share: Share, next: &Self) -> bool {
-        share == Share::FULL && self.candidate == next.stable
-    }
 }
 
 impl Fleet {
@@ -236,32 +215,5 @@ fn next_release(
         paused: before.paused,
         locked: before.locked,
         ..release
-    }
-}
-
-impl Member {
-    /// Takes over a new spec. Evidence starts empty when the settings or the clusters differ.
-    fn adopt(&mut self, spec: &ReleaseSpec) {
-        let known = &self.spec;
-        if spec.settings != known.settings
-            || spec.candidate_cluster != known.candidate_cluster
-            || spec.stable_cluster != known.stable_cluster
-        {
-            let has_same_limit = spec.settings.limits.latency == known.settings.limits.latency;
-            if has_same_limit && spec.stable_cluster == known.stable_cluster {
-                self.judge.reconfigure(spec.settings.clone());
-            } else {
-                self.judge = Judge::new(spec.settings.clone());
-            }
-            self.whole = Judge::of_outages(&spec.settings);
-            self.stage.forget_candidate();
-            self.critical = CriticalRoutes::default();
-            self.begin_parts();
-        }
-        // A build that is not named any more is still known: the next one may be another.
-        let known_build = self.attempt.build_id.take();
-        self.attempt = spec.attempt.clone();
-        self.attempt.build_id = self.attempt.build_id.take().or(known_build);
-        self.spec = spec.clone();
     }
 }

@@ -6,8 +6,9 @@ use wasm_bindgen_test::wasm_bindgen_test as test;
 use super::*;
 use crate::builds::{BuildCommand, BuildRequest, Slot, Slots};
 use crate::duration::Millis;
-use crate::machine::{Command, CommandRequest, Expected, MovedBy, PhaseName, Ramp};
+use crate::machine::{Command, CommandRequest, Expected, MovePolicy, MovedBy, PhaseName, Ramp};
 use crate::samples::{Counts, Sample};
+use crate::settings::Settings;
 
 type Specs = BTreeMap<String, ReleaseSpec>;
 
@@ -393,7 +394,7 @@ fn open_pages_follow_the_steps_only_while_no_request_reaches_the_candidate() {
         let mut member = Member::new("shop", Release::begin(&spec.rules, begun), spec, begun);
         member.has_users_since = Some(begun);
         member.terms.within = Some(Millis::from_secs(deadline));
-        let traffic = &mut member.stage.table.traffic;
+        let traffic = &mut member.stages.observed.evidence.table.traffic;
         (traffic.stable.real, traffic.candidate.real) = (stable, candidate);
 
         let moves = (0..600).filter_map(|second| {

@@ -2,9 +2,9 @@
 
 use super::Step;
 use super::action::CommandRefusal;
-use super::doubt::TestVerdict;
 use super::record::Acceptance;
 use super::state::Release;
+use super::trial_record::TestVerdict;
 use crate::finding::{Check, Finding, Level, MeasureKind};
 
 const MOST: usize = 256;

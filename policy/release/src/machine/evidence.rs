@@ -179,7 +179,7 @@ impl Step<'_> {
                 trigger,
                 Trigger::Outage | Trigger::Drift | Trigger::Misrouted
             ) && self.release.is_guarded(now, trigger)
-                && self.is_attributed()
+                && self.guard().is_attributed()
             {
                 self.note_blame();
                 self.trip(Cause::Trigger(trigger));
@@ -191,9 +191,9 @@ impl Step<'_> {
             Phase::Verifying { .. } => self.release.is_guarded(now, trigger),
             _ => self.release.may_fail_back(now, trigger) && permit == Permit::Granted,
         };
-        if allowed && self.may_receive() {
+        if allowed && self.may_roll_back() {
             self.note_blame();
-            self.move_to_stable(Cause::Trigger(trigger));
+            self.begin_rollback(Cause::Trigger(trigger));
         } else {
             self.withhold(Alert::Withheld(trigger));
         }
@@ -234,7 +234,7 @@ impl Step<'_> {
 
     /// The cool-down is over. Without a verification channel the first step of the ramp is the proof.
     fn recover(&mut self) {
-        if self.is_stable_out() {
+        if self.guard().is_stable_out() {
             // The candidate is tried instead, and gets its share at once if it does better.
         } else if let Some(share) = self.release.retry_share(self.context.policy) {
             self.retry(share);

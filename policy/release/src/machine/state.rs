@@ -6,12 +6,12 @@ use serde::{Deserialize, Serialize};
 
 use super::approval::StepApproval;
 use super::decision::{DecisionId, Frozen, MovedBy, ReleaseDecision, Serial};
-use super::doubt::{Probe, Test};
 use super::earlier::EarlierRelease;
 use super::phase::{Phase, PhaseName, ResumeTo, WriteOwner};
 use super::reach::{Contact, Reach};
 use super::record::BuildRecord;
 use super::rules::{MovePolicy, Ramp};
+use super::trial_record::{Probe, Test};
 use crate::duration::{Millis, Moment};
 use crate::finding::Subject;
 use crate::judge::{Baseline, StepEvidence, TrialSpan};

@@ -1,107 +1,279 @@
-//! A trial moves requests to the stable version to see whose fault it is. A test moves one user, one route or the last
-//! step, and a probe moves a part of a candidate's share. Each step of a rollback is also checked for the harm that it does.
+//! Carries out the [trial](crate::trial) of a release: moves its requests, stores it as a [`Test`], and ends it.
+//!
+//! A trial ends with its conclusion, or is [interrupted](Step::is_interrupted). If the fault is the candidate's, a
+//! [rollback](super::rollback) follows. In every other case the requests return, and no trip counts.
 
-use super::phase::Origin;
-use crate::finding::Count;
-use crate::settings::Guards;
-use crate::triggers::relative::is_lower;
-use crate::wilson;
+use ombre_plan::share::Share;
 
-/// The evidence, in nats, that the stable version does not have the fault.
-pub(super) const CERTAIN: f64 = 10.0;
-/// So many answers of a version end its probe.
-pub(super) const ANSWERS: u64 = 5;
-/// The least number of requests that a move is judged by.
-pub(super) const ENOUGH: u64 = 20;
-/// How much higher a ratio must be to count as worse: nothing is taken back for little.
-pub(super) const WORSE: f64 = 0.02;
+use super::action::Action;
+use super::decision::{Diversion, MovedBy};
+use super::evidence::QUIET;
+use super::phase::{Cause, Phase, PhaseName, ResumeTo};
+use super::rollback::fraction_of;
+use super::state::Release;
+use super::trial_record::{Test, TestResult, TestVerdict};
+use super::{StableNow, Step, TrialMove};
+use crate::detect::attribution::Conclusion;
+use crate::duration::Millis;
+use crate::finding::{Check, Count, Finding, Level, MeasureKind, Reference, Scope, Subject};
+use crate::triggers::Trigger;
 
-/// The requests that show a fault.
-#[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct Trial {
-    /// At the candidate before the move, and without the fault.
-    pub(crate) before: Count,
-    pub(crate) usual: Count,
-    /// The highest ratio that the fault could have now, where `before` may lack good requests.
-    pub(crate) most: Option<f64>,
-    /// Since the move: at the stable version, and those that the candidate has kept.
-    pub(crate) moved: Count,
-    pub(crate) kept: Count,
-}
+/// Ends a trial whose requests keep arriving without deciding anything.
+const TIMEOUT: Millis = Millis::from_secs(300);
+/// Each retest can blame a good build by chance, so a build gets only this many in a [`DAY`].
+const MAX_RETESTS: usize = 6;
+const DAY: Millis = Millis::from_secs(86_400);
+/// A fault that is found later than this after a step may be unrelated to it, and end by chance. It must then come back
+/// with the step once more.
+const MAX_ONSET_DELAY: Millis = Millis::from_secs(20);
+/// When the stable version has got worse, the candidate keeps this fraction of its share: too little to load a shared
+/// dependency, but enough to stay judged.
+const REMAINING_FRACTION: f64 = 0.1;
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Verdict {
-    /// The fault is the candidate's.
-    Own,
-    /// It has ended at the candidate too.
-    Ended,
-    /// The stable version has it too.
-    Shared,
-}
+impl Release {
+    /// The trial under way.
+    #[must_use]
+    pub fn test(&self) -> Option<&Test> {
+        self.tests.last().filter(|test| test.result.is_none())
+    }
 
-impl Trial {
-    /// What the moved requests are compared with. A fault of both versions may end during the trial, so earlier
-    /// requests count only if the candidate has no others.
-    pub(super) const fn reference(&self) -> Count {
-        if self.kept.trials == 0 {
-            self.before
-        } else {
-            self.kept
+    /// The candidate's requests that the stable version serves for a trial.
+    #[must_use]
+    pub fn diversion(&self) -> Option<Diversion<'_>> {
+        let test = self.test().filter(|test| test.lowered_to.is_none())?;
+        match &test.subject.scope {
+            Scope::User(unit) => Some(Diversion::Unit(*unit)),
+            Scope::Route(route) => Some(Diversion::Route(route)),
+            _ => None,
         }
     }
 
-    /// `None` while more requests are needed.
-    pub(crate) fn verdict(&self, guards: &Guards) -> Option<Verdict> {
-        let Self {
-            before,
-            usual,
-            most,
-            moved,
-            kept,
-        } = *self;
-        if kept.trials == 0 {
-            // Without a control group, two thirds of the excess must be gone.
-            let third = |before: f64| usual.ratio() + (before - usual.ratio()) / 3.0;
-            let expected = wilson::lower(before.hits, before.trials).min(most.unwrap_or(1.0));
-            let good = (moved.trials.saturating_sub(moved.hits), moved.trials);
-            if moved.trials >= 2 * ANSWERS
-                && moved.ratio() <= third(expected)
-                && wilson::evidence(good, 1.0 - expected) > CERTAIN
-            {
-                return Some(Verdict::Own);
-            }
-            let goes_on = wilson::lower(moved.hits, moved.trials) > third(before.ratio());
-            return (moved.hits >= ANSWERS && goes_on).then_some(Verdict::Shared);
+    /// The verdict on this subject at the present share. A first success of a tentative trial is none.
+    pub(crate) fn tested(&self, subject: &Subject) -> Option<TestVerdict> {
+        let last = self
+            .tests
+            .iter()
+            .rfind(|test| test.subject == *subject && test.share == self.phase.share())?;
+        Some(last.result?.verdict).filter(|verdict| *verdict != TestVerdict::Helped)
+    }
+
+    /// Whether lowering the present share has made no difference.
+    pub(crate) fn has_lowered_in_vain(&self) -> bool {
+        self.tests_with(TestVerdict::Unchanged)
+            .any(|test| test.lowered_to.is_some() && test.share == self.phase.share())
+    }
+
+    pub(crate) fn tests_with(&self, verdict: TestVerdict) -> impl Iterator<Item = &Test> {
+        self.tests
+            .iter()
+            .filter(move |test| test.result.is_some_and(|it| it.verdict == verdict))
+    }
+}
+
+impl Step<'_> {
+    pub(super) fn begin_trial(&mut self) {
+        let test = match self.evidence.trial.moves {
+            TrialMove::Retest => self.next_retest(),
+            TrialMove::StepBack { fault, share } => Some(self.next_step_back(fault, share)),
+        };
+        let Some(test) = test else { return };
+        if let Some(share) = test.lowered_to {
+            self.set_trial_share(share);
         }
-        let is_opposite =
-            moved.hits == 0 && kept.hits == kept.trials && kept.trials.min(moved.trials) >= ANSWERS;
-        if is_opposite || wilson::contrast(kept.pair(), moved.pair()) > CERTAIN {
-            return Some(Verdict::Own);
-        }
-        if wilson::contrast(before.pair(), kept.pair()) > CERTAIN
-            && kept.ratio() < before.ratio() / 4.0
-            && !is_lower(moved.pair(), kept.pair())
+        self.release.tests.push(test);
+        self.actions.push(Action::ReportTest);
+    }
+
+    /// Ends the running trial, or widens it.
+    pub(super) fn follow_trial(&mut self, is_restart: bool) {
+        let Some(test) = self.release.test().cloned() else {
+            return;
+        };
+        let order = self.evidence.trial;
+        if is_restart || self.is_interrupted(&test) {
+            self.end_trial(&test, Conclusion::Inconclusive, Count::default());
+        } else if let Some((conclusion, moved)) = order.concluded {
+            self.end_trial(&test, conclusion, moved);
+        } else if let TrialMove::StepBack { share, .. } = order.moves
+            && let Some(stored) = self.release.tests.last_mut()
+            && stored.lowered_to.replace(share) != Some(share)
         {
-            return Some(Verdict::Ended);
+            self.set_trial_share(share);
         }
-        let is_alike = guards.relative.times * moved.ratio() >= kept.ratio();
-        (is_alike && moved.hits >= 2 * ANSWERS && moved.trials >= guards.min_requests)
-            .then_some(Verdict::Shared)
-    }
-}
-
-impl Origin {
-    /// How many more of the requests surely fail than before the rollback.
-    pub(super) fn more_failed(&self, (failed, all): (u64, u64)) -> f64 {
-        wilson::lower(failed, all) - self.failure_rate.fraction()
     }
 
-    /// The same for slow requests. The rollback can be their cause only if it has more than doubled the load of the
-    /// stable version. Otherwise they point to a busy machine, where the candidate would be no faster.
-    pub(super) fn more_slow(&self, (slow, timed): (u64, u64)) -> f64 {
-        if self.first_share().fraction() <= 0.5 {
-            return 0.0;
+    fn is_interrupted(&self, test: &Test) -> bool {
+        let now = self.context.now;
+        !self.controls_share(test)
+            || !self.release.fails_back_by_itself(now)
+            || !self.evidence.trial.is_enabled
+            || self.context.policy.sync_log
+            || self.release.accepted.contains(&test.subject)
+            || now.since(test.since) >= TIMEOUT
+    }
+
+    /// Whether neither a rollback nor an operator has moved the share since the trial set it.
+    fn controls_share(&self, test: &Test) -> bool {
+        let phase = &self.release.phase;
+        let share = test.lowered_to.unwrap_or(test.share);
+        // Another release of its group may have stepped back further.
+        let follows_group =
+            self.context.policy.group.is_some() && self.is_stepping_back() && phase.share() < share;
+        let is_overruled = test.lowered_to.is_some() && self.release.moved_by == MovedBy::Command;
+        matches!(
+            phase.name(),
+            PhaseName::Stable | PhaseName::Suspect | PhaseName::Ramping
+        ) && (phase.share() == share || follows_group)
+            && !is_overruled
+    }
+
+    fn end_trial(&mut self, test: &Test, conclusion: Conclusion, during: Count) {
+        let verdict = match conclusion {
+            Conclusion::CandidateFault => TestVerdict::Helped,
+            Conclusion::SharedFault | Conclusion::StableWorse => TestVerdict::Unchanged,
+            Conclusion::FaultEnded | Conclusion::Inconclusive => TestVerdict::Inconclusive,
+        };
+        if let Some(stored) = self.release.tests.last_mut() {
+            stored.result = Some(TestResult { verdict, during });
         }
-        wilson::lower(slow, timed) - self.slow_rate.fraction()
+        self.actions.push(Action::ReportTest);
+
+        if conclusion == Conclusion::CandidateFault && !test.is_tentative {
+            self.note_blame();
+            let cause = Cause::Trigger(match test.subject.check {
+                Check::Outage => Trigger::Outage,
+                _ => Trigger::Test,
+            });
+            // A step back has already shown that the stable version serves.
+            if self.is_stepping_back() {
+                self.continue_rollback(cause);
+            } else {
+                self.begin_rollback(cause);
+            }
+        } else if test.lowered_to.is_some() && self.controls_share(test) {
+            self.set_trial_share(test.share);
+            if self.is_stepping_back()
+                && let Phase::Suspect { quiet, .. } = &mut self.release.phase
+            {
+                // The step back itself is no breach, so the next quiet judgement ends the suspicion.
+                *quiet = Some(self.context.now.before(QUIET));
+            }
+        }
+    }
+
+    /// Steps back are paced by their results, so they have no daily limit, and only the newest is kept.
+    fn next_step_back(&mut self, fault: Option<&Finding>, lowered_to: Share) -> Test {
+        self.release
+            .tests
+            .retain(|it| it.lowered_to.is_none() || it.subject.check == Check::Baseline);
+        let of_preemption = Subject {
+            check: Check::Test,
+            scope: Scope::All,
+            measure: MeasureKind::Other,
+        };
+        Test {
+            subject: fault.map_or(of_preemption, Finding::subject),
+            since: self.context.now,
+            share: self.release.phase.share(),
+            lowered_to: Some(lowered_to),
+            before: fault.map(|it| it.candidate).unwrap_or_default(),
+            usual: Count::default(),
+            is_tentative: false,
+            result: None,
+        }
+    }
+
+    /// The trial of the first finding that asks for one.
+    fn next_retest(&mut self) -> Option<Test> {
+        let mut findings = self
+            .evidence
+            .findings
+            .iter()
+            .filter(|it| it.level == Level::Test)
+            .peekable();
+        if findings.peek().is_none() || !self.may_retest() {
+            return None;
+        }
+        self.release
+            .tests
+            .retain(|test| self.context.now.since(test.since) < DAY);
+        findings
+            .find_map(|finding| self.retest_of(finding))
+            .filter(|_| self.release.tests.len() < MAX_RETESTS)
+    }
+
+    fn may_retest(&self) -> bool {
+        let release = &self.release;
+        let is_set_by_operator = release.moved_by == MovedBy::Command
+            && release.phase.resume_to() == ResumeTo::Stable
+            && release.target == release.phase.share();
+        self.evidence.trial.is_enabled
+            && release.test().is_none()
+            && self.evidence.stable != StableNow::Out
+            && release.may_fail_back(self.context.now, Trigger::Test)
+            && !(self.context.policy.sync_log || release.promoted || is_set_by_operator)
+    }
+
+    fn retest_of(&self, finding: &Finding) -> Option<Test> {
+        let share = self.release.phase.share();
+        let lowered_to = match (&finding.scope, finding.against) {
+            (Scope::All, Reference::Baseline) => Some(
+                self.release
+                    .baseline
+                    .as_ref()
+                    .filter(|it| it.share < share)?
+                    .share,
+            ),
+            // The stable version has got worse, perhaps with the first step already.
+            (Scope::All, Reference::Stable) if finding.check == Check::Baseline => {
+                match fraction_of(share, REMAINING_FRACTION) {
+                    Share::ZERO => return None,
+                    remaining => Some(remaining),
+                }
+            }
+            // Filters divert only what a policy can name.
+            (scope, _) if scope.endpoint().is_some() => return None,
+            // In a group, a diverted user would keep the other candidates.
+            (Scope::User(_) | Scope::Route(_), _) if self.context.policy.group.is_none() => None,
+            _ => return None,
+        };
+        let subject = finding.subject();
+        self.release.tested(&subject).is_none().then(|| Test {
+            is_tentative: lowered_to.is_some() && self.may_be_coincidence(&subject),
+            subject,
+            since: self.context.now,
+            share,
+            lowered_to,
+            before: finding.candidate,
+            usual: finding.reference,
+            result: None,
+        })
+    }
+
+    fn may_be_coincidence(&self, subject: &Subject) -> bool {
+        if self.evidence.has_deadline {
+            // The steps follow each other so closely that a transient fault often begins with one.
+            return !self
+                .release
+                .tests_with(TestVerdict::Helped)
+                .any(|it| it.subject == *subject);
+        }
+        self.release
+            .raised
+            .is_none_or(|raised| self.context.now.since(raised) > MAX_ONSET_DELAY)
+    }
+
+    const fn is_stepping_back(&self) -> bool {
+        matches!(self.evidence.trial.moves, TrialMove::StepBack { .. })
+    }
+
+    fn set_trial_share(&mut self, share: Share) {
+        self.release.phase = Phase::Suspect {
+            share,
+            resume_to: self.release.phase.resume_to(),
+            since: self.context.now,
+            quiet: None,
+            asked: false,
+        };
     }
 }

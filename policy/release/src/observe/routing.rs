@@ -9,10 +9,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use ombre_plan::share::Share;
 
-use super::{ReleaseSpec, Samples};
+use super::Samples;
 use crate::duration::{Millis, Moment};
 use crate::machine::{Contact, Release, Routing};
 use crate::samples::{Ending, EnvoyOutcomes, Outcomes, Row, Sample};
+use crate::spec::ReleaseSpec;
 use crate::wilson;
 use strays::{CONFIRMING, Count, FEWEST_OF_ALL, OwnRoute, Strays, Suspicion};
 
@@ -35,7 +36,7 @@ const SHOWN_ROUTES: usize = 8;
 
 /// Where the requests of one release went.
 #[derive(Debug, Clone, Default)]
-pub(super) struct RoutingWatch {
+pub(crate) struct RoutingWatch {
     /// The routes on which requests for the candidate have missed it lately.
     strays: BTreeMap<String, Strays>,
     /// The routes on which requests for the stable version have left the service.
@@ -133,7 +134,7 @@ impl RoutingWatch {
     }
 
     /// What the last tick showed; `None` if nothing.
-    pub(super) const fn routing(&self) -> Option<Routing> {
+    pub(crate) const fn routing(&self) -> Option<Routing> {
         self.routing
     }
 

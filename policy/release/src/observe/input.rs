@@ -101,7 +101,7 @@ impl Samples {
         self.outcomes.get(&sample_of(service))
     }
 
-    pub(super) fn jitter(&self) -> Jitter {
+    pub(crate) fn jitter(&self) -> Jitter {
         Jitter::new(self.jitter)
     }
 }

@@ -10,18 +10,9 @@ use crate::evidence::{EvidenceStage, Retraction, Sides};
 use crate::judge::{Assessment, Confidence, Judge, Judgement, TrialCheck, TrialSpan};
 use crate::settings::Settings;
 
-/// How Envoy names a critical route in its statistics, by the version that serves it.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct CriticalRoute {
-    /// Served by the candidate.
-    pub candidate: String,
-    /// Served by the stable version.
-    pub stable: String,
-}
-
 /// The judges of a release's critical routes, each with its last judgement.
 #[derive(Debug, Clone, Default)]
-pub(super) struct CriticalRoutes {
+pub(crate) struct CriticalRoutes {
     routes: BTreeMap<String, (Judge, Option<Judgement>)>,
 }
 
@@ -66,7 +57,7 @@ impl CriticalRoutes {
     }
 
     /// Whether every route has had the requests that a step needs.
-    pub(super) fn are_proven(&self) -> bool {
+    pub(crate) fn are_proven(&self) -> bool {
         let mut judgements = self.routes.values().flat_map(|(_, last)| last);
         judgements.all(|judgement| urgency(judgement) == Urgency::Nothing)
     }

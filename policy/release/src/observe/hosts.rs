@@ -14,11 +14,11 @@ const NEARLY_ALL: f64 = 0.9;
 
 /// The requests of a candidate in its last ticks, by whether they reached a host.
 #[derive(Debug, Clone, Default)]
-pub(super) struct HostWatch {
+pub(crate) struct HostWatch {
     ticks: VecDeque<(Moment, HostCounts)>,
     is_reached: bool,
     /// Whether the newest tick found no host in a cluster that Envoy has, and no tick has reached one.
-    pub(super) is_unready: bool,
+    pub(crate) is_unready: bool,
     blame: Blame,
 }
 
@@ -64,7 +64,7 @@ impl HostWatch {
         }
     }
 
-    pub(super) const fn evidence(&self, status: Option<HostStatus>) -> HostEvidence {
+    pub(crate) const fn evidence(&self, status: Option<HostStatus>) -> HostEvidence {
         HostEvidence {
             status,
             is_reached: self.is_reached,

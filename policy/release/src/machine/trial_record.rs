@@ -1,4 +1,4 @@
-//! What a release stores of its tests and probes.
+//! What a release stores of its trials, and of the attribution during a rollback.
 
 use ombre_plan::share::Share;
 use schemars::JsonSchema;

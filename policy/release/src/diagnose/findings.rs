@@ -1,0 +1,210 @@
+//! Collects the findings about parts of the traffic, and says which ones do not count against the build.
+
+use ombre_plan::share::Share;
+
+use super::stable::TrialStatus;
+use crate::checks::{self, Budget, Extent, StableFault};
+use crate::duration::Moment;
+use crate::evidence::RouteCheck;
+use crate::finding::{Check, Finding, Level, Measure, MeasureKind, Reference, Scope};
+use crate::judge::Judgement;
+use crate::machine::TestVerdict;
+use crate::observe::Observations;
+use crate::triggers::drift::AnswerKind;
+use crate::view::ReleaseView;
+
+/// The checks return the most severe findings first, so further ones would only lengthen the status.
+const MAX_FINDINGS: usize = 8;
+
+/// The reasons for which a finding is dropped.
+#[derive(Clone, Copy)]
+pub(super) struct Exemptions<'a> {
+    view: ReleaseView<'a>,
+    stable_fault: Option<&'a StableFault>,
+    trials: TrialStatus,
+}
+
+impl<'a> Exemptions<'a> {
+    pub(super) const fn new(
+        view: ReleaseView<'a>,
+        stable_fault: Option<&'a StableFault>,
+        trials: TrialStatus,
+    ) -> Self {
+        Self {
+            view,
+            stable_fault,
+            trials,
+        }
+    }
+
+    pub(super) fn cover(self, finding: &Finding) -> bool {
+        self.is_waived(finding)
+            || self.has_outlasted_trial(finding)
+            || self.is_shared_endpoint_fault(finding)
+            || self
+                .stable_fault
+                .is_some_and(|fault| explains(fault, finding))
+    }
+
+    /// Whether the policy disables its check, or an operator has accepted it.
+    fn is_waived(self, finding: &Finding) -> bool {
+        finding.is_acceptable()
+            && (!self.view.spec.settings.checks(finding.check)
+                || self.view.release.has_accepted(finding))
+    }
+
+    /// Whether a difference from the baseline remained when the last step was reverted.
+    fn has_outlasted_trial(self, finding: &Finding) -> bool {
+        let mut subject = finding.subject();
+        if finding.check == Check::Tail && finding.against == Reference::Baseline {
+            // One trial answers for all percentiles.
+            subject.check = Check::Baseline;
+        }
+        subject.check == Check::Baseline
+            && self.view.release.tested(&subject) == Some(TestVerdict::Unchanged)
+    }
+
+    fn is_shared_endpoint_fault(self, finding: &Finding) -> bool {
+        let is_status = finding.measure == Measure::Failed || finding.measure.is_refusal();
+        self.trials.shares_broken_endpoints && is_status && finding.check != Check::Outage
+    }
+}
+
+/// Whether a hotfix denies or throttles some requests, which may be what it is for.
+pub(crate) fn may_be_the_fix(
+    view: ReleaseView<'_>,
+    observed: &Observations,
+    finding: &Finding,
+) -> bool {
+    let since = observed.ticked.before(view.spec.settings.evidence.short);
+    view.terms.is_urgent
+        && matches!(
+            finding.measure,
+            Measure::Answered(AnswerKind::Status(401 | 403 | 429))
+        )
+        && observed
+            .availability
+            .after(since)
+            .candidate
+            .harmed()
+            .ratio()
+            <= 0.5
+}
+
+/// The findings about users, routes and endpoints that count. Also lists the routes in the judgement's breakdown.
+pub(super) fn of_parts(
+    view: ReleaseView<'_>,
+    observed: &Observations,
+    exemptions: Exemptions<'_>,
+    judgement: &mut Judgement,
+) -> Vec<Finding> {
+    let limit = view.spec.settings.limits.latency;
+    let mut findings = judgement
+        .breakdown
+        .as_ref()
+        .map_or_else(Vec::new, |it| it.findings(limit));
+    findings.retain(|it| !exemptions.cover(it) && !is_background(view, observed, it, judgement));
+
+    let of_checks = run_checks(view, observed, judgement.at);
+    if let Some(breakdown) = &mut judgement.breakdown {
+        breakdown.routes = RouteCheck::list(observed.table(), &of_checks);
+    }
+    findings.extend(
+        of_checks
+            .into_iter()
+            .filter(|it| !exemptions.cover(it))
+            .take(MAX_FINDINGS),
+    );
+    findings
+}
+
+/// After a promotion, only a trial can blame the build for a finding.
+fn run_checks(view: ReleaseView<'_>, observed: &Observations, now: Moment) -> Vec<Finding> {
+    let of_table = || checks::findings(observed.table(), observed.situation(view, now)).into_iter();
+    if !view.release.promoted {
+        against_baseline(view, observed, now)
+            .into_iter()
+            .chain(of_table())
+            .collect()
+    } else if view.terms.is_urgent {
+        of_table()
+            .filter(|it| may_be_the_fix(view, observed, it))
+            .collect()
+    } else {
+        Vec::new()
+    }
+}
+
+/// How the requests have got worse since the last good step.
+fn against_baseline(
+    view: ReleaseView<'_>,
+    observed: &Observations,
+    now: Moment,
+) -> Option<Finding> {
+    let has_all = view.share() == Share::FULL;
+    let baseline = view
+        .release
+        .baseline
+        .as_ref()
+        .filter(|it| it.share < view.share())?;
+    // A step that keeps its share is not compared with an ever older baseline.
+    if !has_all
+        && now.since(baseline.at)
+            >= view
+                .spec
+                .rules
+                .hold
+                .max(view.spec.settings.evidence.longest)
+    {
+        return None;
+    }
+    let mut finding =
+        observed
+            .judge
+            .against_baseline(now, baseline, Budget::of(observed.table()))?;
+    // A trial shows who has caused a slowdown. A candidate that is slower than the stable version needs none.
+    if finding.level == Level::Hold
+        && view.has_deadline()
+        && !view.terms.is_urgent
+        && !observed.judge.is_slower_since_move(now)
+    {
+        finding.level = Level::Test;
+    }
+    if has_all {
+        return checks::confirmed(finding, observed.table(), observed.situation(view, now));
+    }
+    Some(finding)
+}
+
+/// Whether a user's errors may be those that everybody has. Reports name a user who is not among the four busiest only
+/// when it fails, so over a background it seems to fail all the time. Such a user has under a fifth of the requests.
+fn is_background(
+    view: ReleaseView<'_>,
+    observed: &Observations,
+    finding: &Finding,
+    judgement: &Judgement,
+) -> bool {
+    let (Scope::User(unit), MeasureKind::Failed) = (&finding.scope, finding.measure.kind()) else {
+        return false;
+    };
+    let window = view.spec.settings.evidence.window;
+    let own = observed.evidence.hits_in_window(*unit, MeasureKind::Failed) / window.as_secs_f64();
+    let others = judgement.candidate.errors as f64 / judgement.span.as_secs_f64();
+    observed.judge.has_background() && own < others / 4.0
+}
+
+/// Whether a difference only shows that the candidate answers where the stable version fails. Beside an outage of the
+/// stable version, no fault of a clearly better candidate is a reason to keep users from it.
+fn explains(fault: &StableFault, finding: &Finding) -> bool {
+    let is_other_mix = finding.measure == Measure::Answered(AnswerKind::Redirect)
+        || matches!(
+            finding.measure.kind(),
+            MeasureKind::Content | MeasureKind::Smaller | MeasureKind::Larger | MeasureKind::Share
+        );
+    match (finding.check, &finding.scope) {
+        (Check::Guardrail | Check::Misrouted, _) => false,
+        _ if fault.extent == Extent::Outage => true,
+        (_, Scope::User(_)) => false,
+        (_, scope) => is_other_mix && (scope.endpoint().is_none() || scope.contains(&fault.scope)),
+    }
+}

@@ -1,0 +1,136 @@
+//! The fault that the stable version has and the candidate does not. Only a release with a deadline looks for one.
+
+use ombre_plan::share::Share;
+
+use crate::checks::{self, Extent, StableFault};
+use crate::finding::{Check, Count, Finding, Level, Scope};
+use crate::observe::{Observations, outage};
+use crate::view::ReleaseView;
+
+/// The candidate's current ratio covers at least this many requests, so that a single error cannot tip it.
+const MIN_REQUESTS: u64 = 20;
+
+#[derive(Debug, Clone, Default)]
+pub(crate) struct StableDiagnosis {
+    last_seen: Option<StableFault>,
+}
+
+/// What the diagnosis needs to know of the trials.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct TrialStatus {
+    pub(crate) is_stepping_back: bool,
+    /// Whether the stable version is being replaced, so that no user can return to it.
+    pub(crate) is_stable_retired: bool,
+    /// Whether both builds fail the same endpoints, and serve the others.
+    pub(crate) shares_broken_endpoints: bool,
+}
+
+/// What a trial has shown of a stable version that had no users.
+pub(crate) enum StableUpdate {
+    Worse(StableFault),
+    NoWorse,
+}
+
+impl StableDiagnosis {
+    /// A stable version without users keeps its last fault until a trial [updates](Self::update) it.
+    pub(crate) fn examine(
+        &mut self,
+        view: ReleaseView<'_>,
+        observed: &Observations,
+        trials: TrialStatus,
+    ) {
+        let now = observed.ticked;
+        if !view.has_deadline() || !view.release.has_users() || trials.is_stable_retired {
+            self.last_seen = None;
+        } else if view.share() < Share::FULL && !trials.is_stepping_back {
+            let found = checks::stable_fault(observed.table(), observed.situation(view, now));
+            self.last_seen = match (found, outage::stranded_on_stable(view, observed, now)) {
+                (Some(fault), _) if fault.extent == Extent::Outage => Some(fault),
+                (_, Some(outage)) => Some(StableFault::outage(
+                    observed.availability.after(outage.first),
+                    observed.table(),
+                )),
+                (found, None) => found,
+            };
+        }
+    }
+
+    pub(crate) fn update(&mut self, update: StableUpdate) {
+        self.last_seen = match update {
+            StableUpdate::Worse(fault) => Some(fault),
+            // The trial's few requests may have missed a broken endpoint.
+            StableUpdate::NoWorse => self
+                .last_seen
+                .take()
+                .filter(|fault| fault.scope != Scope::All),
+        };
+    }
+
+    /// Whether the stable version had a fault when it last had users, however the candidate does now.
+    pub(crate) const fn had_fault(&self) -> bool {
+        self.last_seen.is_some()
+    }
+
+    /// The fault. An outage counts only while the candidate does clearly better.
+    pub(crate) fn fault(&self, observed: &Observations) -> Option<&StableFault> {
+        let fault = self.last_seen.as_ref()?;
+        (fault.extent != Extent::Outage || fault.outweighs(harmed_by_candidate(observed)))
+            .then_some(fault)
+    }
+
+    /// The fault, once no trial is left that could blame the candidate for it.
+    pub(crate) fn confirmed_fault(
+        &self,
+        view: ReleaseView<'_>,
+        observed: &Observations,
+    ) -> Option<&StableFault> {
+        self.fault(observed).filter(|fault| match fault.extent {
+            Extent::Unsettled => false,
+            _ if fault.grown_from.is_none() || view.terms.is_return => true,
+            Extent::Outage => !view.spec.rules.sync_log,
+            // Once users have begun to leave, a trial would only return them to the fault.
+            Extent::Partial => {
+                view.release.record.stable_alerted || view.release.has_lowered_in_vain()
+            }
+        })
+    }
+
+    /// Asks for a trial if the stable version has got worse during the release. Unlike other findings, this one counts
+    /// the stable version's requests: the current ones, and those at the start.
+    pub(crate) fn regression(
+        &self,
+        view: ReleaseView<'_>,
+        observed: &Observations,
+    ) -> Option<Finding> {
+        let fault = self.fault(observed)?;
+        let level = if fault.extent == Extent::Unsettled {
+            Level::Watch
+        } else {
+            Level::Test
+        };
+        let finding = Finding::new(Check::Baseline, level, fault.measure)
+            .counting(fault.requests.stable, fault.grown_from?);
+        let is_open = view.share() < Share::FULL
+            && self.confirmed_fault(view, observed).is_none()
+            && view.spec.settings.checks(Check::Baseline)
+            && !view.release.has_accepted(&finding);
+        is_open.then_some(finding)
+    }
+
+    /// Whether withdrawing the candidate would leave clients clearly worse off.
+    pub(crate) fn is_worse_overall(&self, view: ReleaseView<'_>, observed: &Observations) -> bool {
+        view.judgement
+            .is_some_and(|it| it.favors_candidate(view.spec.settings.limits.errors))
+            || self.fault(observed).is_some_and(|it| {
+                it.scope == Scope::All && it.outweighs(harmed_by_candidate(observed))
+            })
+    }
+}
+
+/// The candidate's newest requests that failed or were refused.
+fn harmed_by_candidate(observed: &Observations) -> Count {
+    let own = observed
+        .judge
+        .candidate_lately(observed.ticked, MIN_REQUESTS);
+    (own.errors.saturating_add(own.client_errors), own.requests).into()
+}

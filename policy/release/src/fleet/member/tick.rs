@@ -1,0 +1,212 @@
+//! Runs the stages of one release in order. Only this file lends a stage's state for writing.
+
+use ombre_plan::outcomes::ExpectedChange;
+
+use super::{Member, Stages};
+use crate::decide::{self, Inputs, Schedule};
+use crate::duration::Moment;
+use crate::fleet::proposal::Proposal;
+use crate::judge::Assessment;
+use crate::machine::{Action, Course, Hold};
+use crate::observe::Samples;
+use crate::spec::ReleaseSpec;
+use crate::view::ReleaseView;
+
+impl Member {
+    /// The first half of a tick, which concerns only this release. Returns the assessment of a new judgement.
+    pub(in crate::fleet) fn judge(&mut self, samples: &Samples, now: Moment) -> Option<Assessment> {
+        self.begin_tick(samples, now);
+        let (
+            view,
+            Stages {
+                observed,
+                diagnosis,
+                trials,
+                ..
+            },
+        ) = self.split();
+        let own = samples
+            .releases
+            .get(view.service)
+            .filter(|_| view.is_judged())?;
+
+        let mut judgement = if samples.early {
+            observed.check_early(view, own, samples, now)?
+        } else {
+            let detected = observed.observe(view, own, samples, now);
+            diagnosis.observe_concerns(view, now);
+            if detected.is_scheduled {
+                trials.find_faults(view, observed, diagnosis);
+                diagnosis
+                    .stable
+                    .examine(view, observed, trials.status(observed));
+            }
+            let diverted = samples
+                .diverted
+                .get(view.service)
+                .map_or(&[][..], Vec::as_slice);
+            if let Some(update) = trials.observe(view, observed, diverted) {
+                diagnosis.stable.update(update);
+            }
+            detected.judgement?
+        };
+        let was_whole = judgement.is_whole();
+        diagnosis.refine(view, observed, trials.status(observed), &mut judgement);
+        observed.note_affected_users(view, &judgement);
+
+        // Between two scheduled judgements, only a rollback replaces the last one.
+        (was_whole || judgement.is_whole()).then(|| self.judgement.insert(judgement).assessment)
+    }
+
+    /// The second half, once the whole group is judged. Returns the final assessment, for the state machine.
+    pub(in crate::fleet) fn decide(
+        &mut self,
+        is_judged: bool,
+        holds: &[Hold],
+        is_group_stranded: bool,
+        now: Moment,
+    ) -> Option<Assessment> {
+        let has_users = self.release.has_users();
+        self.has_users_since = has_users.then(|| self.has_users_since.unwrap_or(now));
+        let (
+            view,
+            Stages {
+                observed,
+                diagnosis,
+                trials,
+                schedule,
+            },
+        ) = self.split();
+        let inputs = Inputs {
+            view,
+            observed,
+            diagnosis,
+            trials,
+        };
+        schedule.advance(inputs, holds, now);
+        if !is_judged {
+            return None;
+        }
+
+        let decision = decide::decide(inputs, schedule, holds, is_group_stranded, now)?;
+        if let Some(purpose) = decision.step_back() {
+            trials.begin_step_back(purpose, observed, now);
+        }
+        self.course = decision.course;
+        if has_users {
+            self.rule = Some(decision.rule);
+        }
+        Some(decision.write_to(self.judgement.as_mut()?, &self.spec.settings))
+    }
+
+    /// Takes over a proposal that was stored.
+    pub(in crate::fleet) fn accept(&mut self, proposal: &Proposal) {
+        let before = std::mem::replace(&mut self.release, proposal.after.clone());
+        self.attempt = proposal.attempt.clone();
+        if before.record != self.release.record {
+            self.recorded = self.stages.observed.ticked;
+        }
+
+        let (
+            view,
+            Stages {
+                observed,
+                diagnosis,
+                trials,
+                ..
+            },
+        ) = self.split();
+        observed.follow(view, &before);
+        trials.follow(view, &before);
+        if before.accepted != view.release.accepted
+            || before.record.accepted != view.release.record.accepted
+        {
+            self.judgement = diagnosis.without_accepted(view, observed, trials.status(observed));
+        }
+        if proposal.actions.contains(&Action::ForgetEvidence) {
+            self.discard_evidence();
+            self.stages.observed.reset_hosts();
+        }
+    }
+
+    /// Takes over a new spec for the same candidate.
+    pub(in crate::fleet) fn adopt(&mut self, spec: &ReleaseSpec) {
+        let (view, stages) = self.split();
+        stages.observed.reconfigure(view, spec);
+        // A build that is not named any more is still known: the next one may be another.
+        let known_build = self.attempt.build_id.take();
+        self.attempt = spec.attempt.clone();
+        self.attempt.build_id = self.attempt.build_id.take().or(known_build);
+        self.spec = spec.clone();
+    }
+
+    pub(in crate::fleet) fn declare(&mut self, changes: &[ExpectedChange]) {
+        let (view, stages) = self.split();
+        if stages
+            .diagnosis
+            .late_declaration
+            .note(view, changes, stages.observed.ticked)
+        {
+            stages.schedule = Schedule::default();
+        }
+        changes.clone_into(&mut self.declared);
+    }
+
+    pub(in crate::fleet) fn observe_hosts(
+        &mut self,
+        samples: &Samples,
+        assessment: Option<Assessment>,
+        now: Moment,
+    ) {
+        let (view, stages) = self.split();
+        stages
+            .observed
+            .observe_hosts(view, samples, assessment, now);
+    }
+
+    pub(in crate::fleet) const fn set_preemption_request(&mut self, at: Option<Moment>) {
+        self.stages.trials.set_preemption_request(at);
+    }
+
+    pub(in crate::fleet) fn follow_judgements(&mut self, judged: Moment) {
+        self.stages.observed.judge.follow(judged);
+    }
+
+    /// Observes the guardrails and the routing, and discards the evidence that a declaration has outdated.
+    fn begin_tick(&mut self, samples: &Samples, now: Moment) {
+        self.course = Course::Steady;
+        let (view, stages) = self.split();
+        stages
+            .observed
+            .observe_guardrails(view, samples.guardrails.get(view.service), now);
+        if samples.early || !view.is_judged() || !samples.releases.contains_key(view.service) {
+            return;
+        }
+        stages.observed.observe_routing(view, samples, now);
+        if stages.diagnosis.late_declaration.take_applied(view, now) {
+            self.discard_evidence();
+        }
+    }
+
+    /// Lets the candidate start again without its past.
+    fn discard_evidence(&mut self) {
+        self.judgement = None;
+        self.stages.observed.reset();
+        self.stages.diagnosis.reset();
+        self.stages.trials.reset();
+        self.stages.schedule = Schedule::default();
+    }
+
+    fn split(&mut self) -> (ReleaseView<'_>, &mut Stages) {
+        let view = ReleaseView {
+            service: &self.service,
+            release: &self.release,
+            spec: &self.spec,
+            terms: &self.terms,
+            declared: &self.declared,
+            judgement: self.judgement.as_ref(),
+            started: self.started,
+        };
+        (view, &mut self.stages)
+    }
+}

@@ -1,0 +1,168 @@
+//! Whether a version is out, and whether the other one would serve its users.
+
+use ombre_plan::share::Share;
+
+use super::Observations;
+use crate::availability::Run;
+use crate::duration::{Millis, Moment};
+use crate::finding::{Check, Count, Finding, Level};
+use crate::tick::Side;
+use crate::triggers::relative::Comparison;
+use crate::view::ReleaseView;
+use crate::wilson;
+
+/// A shorter outage may be a restart. The triggers and the checks act sooner where they are certain.
+const MIN_OUTAGE: Millis = Millis::from_secs(10);
+/// The evidence, in nats, for moving users to the candidate. It is low, because such a step can be reverted.
+const STEP_EVIDENCE: f64 = 6.0;
+/// The evidence for a rollback. It is higher, because that ends the job.
+const ROLLBACK_EVIDENCE: f64 = 10.0;
+/// Keeps users from alternating between two failing versions after a rollback was reverted.
+const ROLLBACK_RETRY_DELAY: Millis = Millis::from_secs(30);
+/// Short, so that a recovery counts within a few ticks.
+const HEALTH_WINDOW: Millis = Millis::from_secs(5);
+
+/// Whether the stable version loses most of its requests, and the candidate does not.
+pub(crate) fn is_stable_out(observed: &Observations, now: Moment) -> bool {
+    observed.availability.outage(Side::Stable, now).is_some() && !is_candidate_out(observed, now)
+}
+
+pub(crate) fn is_candidate_out(observed: &Observations, now: Moment) -> bool {
+    observed.availability.outage(Side::Candidate, now).is_some()
+}
+
+/// A stable version that loses only about half may be overloaded by the candidate, which a trial finds out.
+pub(crate) fn is_stable_surely_out(observed: &Observations, now: Moment) -> bool {
+    let outage = observed.availability.outage(Side::Stable, now);
+    is_stable_out(observed, now) && outage.is_some_and(|it| is_majority(it.requests.lost()))
+}
+
+/// Whether the stable version is out, and has lost most of its requests since this time.
+pub(crate) fn has_stable_failed_since(observed: &Observations, since: Moment) -> bool {
+    is_stable_out(observed, observed.ticked)
+        && is_majority(observed.availability.after(since).stable.lost())
+}
+
+pub(crate) fn is_stable_healthy(observed: &Observations, now: Moment) -> bool {
+    let recent = observed
+        .availability
+        .after(now.before(HEALTH_WINDOW))
+        .stable;
+    observed.availability.serving(Side::Stable, now).is_some()
+        && recent.all > 0
+        && recent.lost().ratio() <= observed.judge.error_limit()
+}
+
+/// Whether neither version has failed or delayed more than a few of its newest requests.
+pub(crate) fn are_both_healthy(
+    view: ReleaseView<'_>,
+    observed: &Observations,
+    now: Moment,
+) -> bool {
+    let recent = observed.judge.recent(now, None);
+    is_stable_healthy(observed, now)
+        && [recent.candidate, recent.stable].iter().all(|it| {
+            Count::from(it.error_counts()).ratio() <= observed.judge.error_limit()
+                && Count::from(it.slow_counts()).ratio() <= view.spec.settings.limits.slow
+        })
+}
+
+/// Whether open pages should leave the stable version. `None` while its requests do not tell.
+pub(crate) fn suspends_pins(
+    view: ReleaseView<'_>,
+    observed: &Observations,
+    has_all_users: bool,
+    now: Moment,
+) -> Option<bool> {
+    let is_out = if has_all_users {
+        // Only open pages reach the stable version then, and they may send few requests.
+        observed.availability.has_just_failed(Side::Stable, now)
+    } else {
+        lasting(view, observed, Side::Stable, now).is_some()
+    };
+    if is_out && !is_candidate_out(observed, now) {
+        return Some(true);
+    }
+    let serving = observed.availability.serving(Side::Stable, now)?;
+    (serving.duration() >= MIN_OUTAGE && is_stable_healthy(observed, now)).then_some(false)
+}
+
+/// An outage that is as severe and as long as the policy's trigger requires, and longer than a restart.
+pub(crate) fn lasting(
+    view: ReleaseView<'_>,
+    observed: &Observations,
+    side: Side,
+    now: Moment,
+) -> Option<Run> {
+    let settings = &view.spec.settings;
+    let trigger = settings.outage?;
+    let outage = observed.availability.outage(side, now)?;
+    let min_duration = settings
+        .evidence
+        .interval
+        .saturating_mul(trigger.ticks.into())
+        .max(MIN_OUTAGE);
+    // A slow candidate may only be cold, which `sustained` allows for.
+    let may_be_cold = side == Side::Candidate && outage.requests.are_late();
+    let is_severe = outage.requests.lost().ratio() >= trigger.errors;
+    (outage.duration() >= min_duration && is_severe && !may_be_cold).then_some(outage)
+}
+
+/// The outage of the stable version, if its users would be better off on the candidate. Up to half of them go to a
+/// candidate that has had no request, which is the only way to find out.
+pub(crate) fn stranded_on_stable(
+    view: ReleaseView<'_>,
+    observed: &Observations,
+    now: Moment,
+) -> Option<Run> {
+    if !view.has_deadline() || view.spec.rules.sync_log {
+        return None;
+    }
+    // The candidate may have caused a milder fault, which a trial finds out first.
+    let outage =
+        lasting(view, observed, Side::Stable, now).filter(|it| is_majority(it.requests.lost()))?;
+    let availability = &observed.availability;
+    let harmed = availability
+        .after(outage.first.max(now.before(MIN_OUTAGE)))
+        .candidate
+        .harmed();
+    let is_worth_trying = harmed.hits == 0 && view.share() < Share::whole_percent(50);
+    let is_better = availability
+        .one_sided(Side::Stable, STEP_EVIDENCE, now)
+        .is_some()
+        && harmed.ratio() <= 0.5;
+    (is_better || is_worth_trying).then_some(outage)
+}
+
+/// The outage of the candidate, if the stable version serves meanwhile.
+pub(crate) fn stranded_on_candidate(
+    view: ReleaseView<'_>,
+    observed: &Observations,
+    now: Moment,
+) -> Option<Finding> {
+    let release = view.release;
+    let was_reverted = release.failed.is_some()
+        && release
+            .stable_failed
+            .is_some_and(|it| now.since(it.since) < ROLLBACK_RETRY_DELAY);
+    let may_move =
+        release.has_users() && release.fails_back_by_itself(now) && !view.spec.rules.sync_log;
+    if !view.has_deadline() || !may_move || was_reverted {
+        return None;
+    }
+    let outage = lasting(view, observed, Side::Candidate, now)?;
+    let lost = observed
+        .availability
+        .one_sided(Side::Candidate, ROLLBACK_EVIDENCE, now)?;
+    let finding = Finding::new(Check::Outage, Level::FailBack, outage.requests.measure());
+    Some(
+        finding
+            .counting(lost.candidate, lost.stable)
+            .fired(Comparison::Worse),
+    )
+}
+
+/// Whether significantly more than half of the requests are hits.
+fn is_majority(count: Count) -> bool {
+    wilson::lower(count.hits, count.trials) > 0.5
+}

@@ -1,0 +1,119 @@
+//! The trial of one finding: its requests move to the stable version, and are compared with how they fared before.
+
+use crate::detect::attribution::{Conclusion, MoveCounts};
+use crate::duration::{Millis, Moment};
+use crate::finding::{Count, Measure, Scope};
+use crate::machine::Test;
+use crate::observe::{Observations, outage};
+use crate::samples::Row;
+use crate::tick::Sides;
+use crate::triggers::relative::is_lower;
+use crate::view::ReleaseView;
+
+/// After this time without a request, the user has left, or the filters are too old to divert requests.
+const IDLE_TIMEOUT: Millis = Millis::from_secs(60);
+
+#[derive(Debug, Clone, Default)]
+pub(super) struct Retest {
+    diverted: Count,
+    last_request: Moment,
+    /// A user's hits per second before the trial. Reports may omit the user's good requests, but not the others.
+    hit_rate: Option<f64>,
+    /// The latency that a slowdown was found at, which may be below the limit for slow requests.
+    latency: Option<Millis>,
+}
+
+impl Retest {
+    /// Adds a tick with its diverted requests. Returns the conclusion with the moved requests, once there is one.
+    pub(super) fn observe(
+        &mut self,
+        view: ReleaseView<'_>,
+        observed: &Observations,
+        stored: &Test,
+        diverted: &[Row],
+    ) -> Option<(Conclusion, Count)> {
+        let now = observed.ticked;
+        let elapsed = now.since(stored.since);
+        let settings = &view.spec.settings;
+        let measure = stored.subject.measure;
+        self.note_starting_point(view, observed, stored);
+        if !diverted.is_empty() {
+            self.last_request = now;
+        }
+
+        let (conclusion, moved) = if stored.lowered_to.is_none() {
+            self.diverted = diverted
+                .iter()
+                .fold(self.diverted, |sum, row| sum + measure.count_row(row));
+            (
+                self.counts(stored, self.diverted, elapsed)
+                    .conclude(&settings.guards),
+                self.diverted,
+            )
+        } else {
+            let newest = observed.judge.count_newest(now, measure, self.latency);
+            let moved = newest.candidate + newest.stable;
+            if moved.trials > 0 {
+                self.last_request = now;
+            }
+            if view.has_deadline() && outage::has_stable_failed_since(observed, stored.since) {
+                return Some((Conclusion::StableWorse, moved));
+            }
+            let conclusion = self
+                .counts(stored, moved, elapsed)
+                .conclude(&settings.guards);
+            (
+                conclusion.filter(|it| has_settled(*it, newest, elapsed, settings.evidence.short)),
+                moved,
+            )
+        };
+        let is_idle = now.since(self.last_request).min(elapsed) >= IDLE_TIMEOUT;
+        Some((
+            conclusion.or(is_idle.then_some(Conclusion::Inconclusive))?,
+            moved,
+        ))
+    }
+
+    fn note_starting_point(
+        &mut self,
+        view: ReleaseView<'_>,
+        observed: &Observations,
+        Test { subject, .. }: &Test,
+    ) {
+        if let (Scope::User(unit), None) = (&subject.scope, self.hit_rate) {
+            let window = view.spec.settings.evidence.window;
+            self.hit_rate = Some(
+                observed.evidence.hits_in_window(*unit, subject.measure) / window.as_secs_f64(),
+            );
+        }
+        let finding = view.findings().iter().find(|it| it.subject() == *subject);
+        if let Some(Measure::Above(latency)) = finding.map(|it| it.measure) {
+            self.latency.get_or_insert(latency);
+        }
+    }
+
+    fn counts(&self, stored: &Test, moved: Count, elapsed: Millis) -> MoveCounts {
+        MoveCounts {
+            before: stored.before,
+            usual: stored.usual,
+            max_ratio: self
+                .hit_rate
+                .map(|rate| rate * elapsed.as_secs_f64() / moved.trials.max(1) as f64),
+            moved,
+            kept: Count::default(),
+        }
+    }
+}
+
+/// Queues take time to drain after the share is lowered. A fault of the candidate alone is left to the triggers.
+fn has_settled(
+    conclusion: Conclusion,
+    newest: Sides<Count>,
+    elapsed: Millis,
+    window: Millis,
+) -> bool {
+    if conclusion == Conclusion::CandidateFault {
+        return elapsed >= window;
+    }
+    elapsed >= window.saturating_mul(2) && !is_lower(newest.stable.pair(), newest.candidate.pair())
+}

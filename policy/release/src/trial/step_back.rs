@@ -1,0 +1,245 @@
+//! The trial of a stable version that has had no users for a while.
+//!
+//! At 100% there is nothing to compare a fault with, and what the stable version did earlier has expired. So a few users
+//! step back to it, and more if those do not show enough. The users who stay are the control group.
+
+use ombre_plan::share::Share;
+
+use crate::availability::Requests;
+use crate::detect::attribution::{Conclusion, MIN_RESPONSES, STRONG_EVIDENCE};
+use crate::duration::{Millis, Moment};
+use crate::finding::{Count, Finding, Scope};
+use crate::observe::Observations;
+use crate::table::Table;
+use crate::tick::Sides;
+use crate::wilson::contrast;
+
+/// The availability of both versions is kept for about this long.
+const TIMEOUT: Millis = Millis::from_secs(60);
+/// Shorter, because a job waits, and any request counts.
+const PREEMPTION_TIMEOUT: Millis = Millis::from_secs(30);
+/// The first users bring about this many requests a second, so that a dead stable version loses only a few.
+const INITIAL_RATE: f64 = 2.0;
+/// The first fraction is large enough to reach half of the users in six doublings, and leaves room for at least one.
+const MIN_INITIAL_FRACTION: f64 = 0.01;
+const MAX_INITIAL_FRACTION: f64 = 0.25;
+/// Long enough for a new share to reach the Envoys, and for their reports to arrive.
+const DOUBLING_INTERVAL: Millis = Millis::from_secs(3);
+/// Equal groups give the most sensitive comparison.
+const HALF: f64 = 0.5;
+/// A single caller may be in any bucket. The candidate keeps a share, because a release without one is not judged.
+const NEARLY_ALL: f64 = 0.999;
+/// Filters report a hanging request within this time. Until then, silence may mean that the moved users hang.
+const HANG_TIMEOUT: Millis = Millis::from_secs(21);
+/// The evidence, in nats, that suffices beside a version without any fault. Chance reaches it about once in 250 trials.
+const MODERATE_EVIDENCE: f64 = 5.5;
+/// Two ratios count as the same fault from this proportion on, because a few moved users never match the others exactly.
+const SIMILAR_RATIO: f64 = 2.0 / 3.0;
+/// The candidate's requests of this time before the trial count too, because it may keep hardly any.
+const LOOKBACK: Millis = Millis::from_secs(10);
+
+/// What a step back is to find out.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Purpose {
+    /// Whether the stable version has the candidate's faults too.
+    Attribution,
+    /// Whether it is worse overall.
+    Preemption,
+}
+
+#[derive(Debug, Clone)]
+pub(super) struct StepBack {
+    pub(super) since: Moment,
+    /// Empty for a preemption.
+    comparisons: Vec<FaultComparison>,
+    /// The fraction of the candidate's users that is moved.
+    fraction: f64,
+    widened: Moment,
+    has_few_callers: bool,
+}
+
+/// Whether the stable version has one fault of the candidate.
+#[derive(Debug, Clone)]
+struct FaultComparison {
+    fault: Finding,
+    /// The table's counts at the last tick.
+    seen: Sides<Count>,
+    /// The harmed requests of the stable version.
+    moved: Count,
+    /// Those of the candidate after the first moved request. A shared fault may have ended just before it.
+    kept: Count,
+}
+
+impl StepBack {
+    pub(super) fn begin(faults: &[Finding], observed: &Observations, now: Moment) -> Self {
+        let recent = observed.availability.after(now.before(LOOKBACK)).candidate;
+        let rate = recent.all as f64 / LOOKBACK.as_secs_f64();
+        let comparisons = faults.iter().map(|fault| FaultComparison {
+            fault: fault.clone(),
+            seen: observed.table().harmed_at(&fault.scope),
+            moved: Count::default(),
+            kept: Count::default(),
+        });
+        // Users of a candidate that fails most requests have nothing to lose.
+        let fraction = if recent.lost().ratio() > 0.5 {
+            HALF
+        } else {
+            (INITIAL_RATE / rate).clamp(MIN_INITIAL_FRACTION, MAX_INITIAL_FRACTION)
+        };
+        Self {
+            since: now,
+            comparisons: comparisons.collect(),
+            fraction,
+            widened: now,
+            has_few_callers: !observed.table().has_crowd() || rate < 1.0,
+        }
+    }
+
+    pub(super) const fn purpose(&self) -> Purpose {
+        if self.comparisons.is_empty() {
+            Purpose::Preemption
+        } else {
+            Purpose::Attribution
+        }
+    }
+
+    /// What is left of the candidate's share.
+    pub(super) fn lowered(&self, share: Share) -> Share {
+        let permille = (share.fraction() * (1.0 - self.fraction) * 1000.0).round() as usize;
+        Share::ratio(permille.max(1), 1000).map_or(share, |it| it.min(share))
+    }
+
+    pub(super) fn scopes(&self) -> Vec<Scope> {
+        self.comparisons
+            .iter()
+            .map(|it| it.fault.scope.clone())
+            .collect()
+    }
+
+    /// All requests of the stable version during the trial, and the candidate's recent ones.
+    pub(super) fn overall(&self, observed: &Observations) -> Sides<Requests> {
+        Sides {
+            candidate: observed
+                .availability
+                .after(self.since.before(LOOKBACK))
+                .candidate,
+            stable: observed.availability.after(self.since).stable,
+        }
+    }
+
+    /// Adds the newest tick, and moves more users if that is due.
+    pub(super) fn observe(&mut self, observed: &Observations) {
+        let now = observed.ticked;
+        let tick = observed.availability.after(now.before(Millis::new(1)));
+        for comparison in &mut self.comparisons {
+            comparison.add(observed.table(), tick);
+        }
+
+        let is_silent = self.overall(observed).stable.all == 0;
+        let is_unreached = is_silent || self.comparisons.iter().any(|it| it.moved.trials == 0);
+        let limit = if self.has_few_callers && is_unreached {
+            NEARLY_ALL
+        } else {
+            HALF
+        };
+        let may_hang = is_silent && !self.has_few_callers && now.since(self.since) < HANG_TIMEOUT;
+        if now.since(self.widened) >= DOUBLING_INTERVAL && self.fraction < limit && !may_hang {
+            self.fraction = (2.0 * self.fraction).min(limit);
+            self.widened = now;
+        }
+    }
+
+    /// The conclusion with the moved requests that show it. `remaining` has the faults that the candidate still has.
+    pub(super) fn conclude(
+        &self,
+        remaining: &[Finding],
+        observed: &Observations,
+    ) -> Option<(Conclusion, Count)> {
+        let overall = self.overall(observed);
+        let all = overall.stable.harmed();
+        let elapsed = observed.ticked.since(self.since);
+        if is_stable_worse(overall) {
+            return Some((Conclusion::StableWorse, all));
+        }
+        if self.purpose() == Purpose::Preemption {
+            return (elapsed >= PREEMPTION_TIMEOUT).then_some((Conclusion::Inconclusive, all));
+        }
+
+        let open = Vec::from_iter(self.comparisons.iter().filter(|comparison| {
+            comparison.kept.trials == 0
+                || remaining
+                    .iter()
+                    .any(|it| it.scope == comparison.fault.scope)
+        }));
+        // A candidate that has lost its only callers shows no fault either.
+        let Some(first) = open
+            .first()
+            .filter(|_| !remaining.is_empty() || self.fraction > HALF)
+        else {
+            return Some((Conclusion::FaultEnded, all));
+        };
+        let has_timed_out = elapsed >= TIMEOUT;
+        let required = if all.hits == 0 {
+            MODERATE_EVIDENCE
+        } else {
+            STRONG_EVIDENCE
+        };
+        if let Some(own) = open
+            .iter()
+            .find(|it| it.blames_candidate(required, has_timed_out))
+        {
+            Some((Conclusion::CandidateFault, own.moved))
+        } else if open.iter().all(|it| it.is_shared(has_timed_out)) {
+            Some((Conclusion::SharedFault, first.moved))
+        } else {
+            has_timed_out.then_some((Conclusion::Inconclusive, first.moved))
+        }
+    }
+}
+
+impl FaultComparison {
+    fn add(&mut self, table: &Table, tick: Sides<Requests>) {
+        let before = std::mem::replace(&mut self.seen, table.harmed_at(&self.fault.scope));
+        let new = Sides::of(|side| match self.fault.scope {
+            Scope::All => tick[side].harmed(),
+            _ => Count {
+                hits: self.seen[side].hits.saturating_sub(before[side].hits),
+                trials: self.seen[side].trials.saturating_sub(before[side].trials),
+            },
+        });
+        if self.moved.trials > 0 {
+            self.kept = self.kept + new.candidate;
+        }
+        self.moved = self.moved + new.stable;
+    }
+
+    fn blames_candidate(&self, required: f64, has_timed_out: bool) -> bool {
+        let Self { moved, kept, .. } = *self;
+        let evidence = |own: Count| contrast(own.pair(), moved.pair());
+        // Few callers leave no control group, and a quiet endpoint has few requests. The earlier ones count then.
+        let uses_earlier = kept.hits == kept.trials
+            && (has_timed_out || kept.trials == 0 && moved.trials >= 2 * MIN_RESPONSES);
+        evidence(kept) > required
+            || uses_earlier
+                && moved.hits == 0
+                && evidence(kept + self.fault.candidate) > MODERATE_EVIDENCE / 2.0
+    }
+
+    fn is_shared(&self, has_timed_out: bool) -> bool {
+        let own = if self.kept.trials < MIN_RESPONSES {
+            self.fault.candidate
+        } else {
+            self.kept
+        };
+        let min_hits = if has_timed_out { 1 } else { MIN_RESPONSES };
+        self.moved.hits >= min_hits && self.moved.ratio() >= SIMILAR_RATIO * own.ratio()
+    }
+}
+
+/// Whether the stable version clearly harms more of its requests.
+pub(super) fn is_stable_worse(requests: Sides<Requests>) -> bool {
+    let (own, stable) = (requests.candidate.harmed(), requests.stable.harmed());
+    stable.hits >= 3
+        && own.ratio() < SIMILAR_RATIO * stable.ratio()
+        && contrast(stable.pair(), own.pair()) > MODERATE_EVIDENCE
+}
