@@ -58,9 +58,11 @@ pub(super) async fn check(envoy: SocketAddr) -> String {
 impl Guard {
     /// Reads it from the answer of `GET /v1/status`. `None` if the policy has no v2 with `degrade_to`.
     pub(super) fn of_v2(status: &Value) -> Option<Self> {
-        let versions = status.pointer("/health/0/versions")?.as_array()?;
-        let v2 = versions
+        let services = status.get("health")?.as_array()?;
+        let v2 = services
             .iter()
+            .filter_map(|service| service.get("versions")?.as_array())
+            .flatten()
             .find(|it| text(it, "version") == Some("v2"))?;
         let state = text(v2, "guard")?.to_owned();
         let sentence = match text(v2, "message") {

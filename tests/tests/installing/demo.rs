@@ -40,7 +40,7 @@ fn checked(more: &[&str]) -> Result<()> {
     let printed = String::from_utf8_lossy(&output.stdout);
     let complaints = String::from_utf8_lossy(&output.stderr);
     ensure!(output.status.success(), "{printed}{complaints}");
-    ensure!(commands(&printed, "Try:").len() == 5, "{printed}");
+    ensure!(commands(&printed, "Try:").len() == 6, "{printed}");
     let seconds: Vec<&str> = printed
         .lines()
         .filter(|line| line.contains(" s   v1 "))
