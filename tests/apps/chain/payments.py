@@ -14,7 +14,9 @@ def charge(request: bytes, context: grpc.ServicerContext) -> bytes:
 
 
 methods = {"Charge": grpc.unary_unary_rpc_method_handler(charge)}
-server = grpc.server(ThreadPoolExecutor(4), [grpc.method_handlers_generic_handler("shop.Payments", methods)])
+handlers = [grpc.method_handlers_generic_handler("shop.Payments", methods)]
+# By default, gRPC refuses calls at random once all their metadata exceeds 8 KiB, which full baggage alone does.
+server = grpc.server(ThreadPoolExecutor(4), handlers, options=[("grpc.max_metadata_size", 16384)])
 server.add_insecure_port(f"127.0.0.1:{port}")
 server.start()
 server.wait_for_termination()
