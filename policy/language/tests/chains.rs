@@ -108,7 +108,7 @@ impl Envoy {
             Edit::Remove(name) => drop(headers.remove(name)),
         });
         let mut served = Served {
-            version: headers["x-ombre-cluster"][2..].to_owned(),
+            version: headers["x-ombre-cluster"].split_at("a_".len()).1.to_owned(),
             headers,
             events: Vec::new(),
             counted: Batch::default(),

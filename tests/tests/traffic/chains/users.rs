@@ -290,7 +290,7 @@ async fn lost_contexts_fail_nothing(chain: Chain<'_>) -> Result<()> {
         (chain.orders, "ombre-context=forged", "context_invalid"),
         (
             chain.orders,
-            &genuine[..genuine.len() - 9],
+            genuine.split_at(genuine.len() - 9).0,
             "context_invalid",
         ),
         (chain.frontend, genuine, "context_invalid"),

@@ -1,3 +1,5 @@
+#![expect(clippy::unwrap_used, reason = "a test that cannot go on must stop")]
+
 use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::sample::Index;
