@@ -5,7 +5,7 @@
 //! models.
 //!
 //! A seed draws a [`Scenario`](scenario::Scenario). The [`world`] plays it and keeps a [`trace`] of what clients and
-//! upstreams saw, against which the four [`guarantees`] are checked. A seed that breaks one is written out in [`cases`].
+//! upstreams saw, against which the [`guarantees`] are checked. A seed that breaks one is written out in [`cases`].
 
 mod cases;
 mod clients;
@@ -16,55 +16,21 @@ mod fingerprint;
 mod generator;
 mod guarantees;
 mod host;
+mod operator;
 mod pipeline;
+mod queues;
 mod random;
 mod replay;
 mod scenario;
+mod sweep;
 mod trace;
 mod upstreams;
+mod warmth;
 mod world;
 
-use std::collections::BTreeMap;
 use std::ops::Range;
 
-use guarantees::{Guarantee, Verdict};
-
-/// What a range of seeds has shown.
-struct Sweep {
-    /// The seeds with a violation.
-    failed: Vec<u64>,
-    /// The guarantees whose situation arose in no seed.
-    untested: Vec<Guarantee>,
-}
-
-/// Plays these seeds, and prints each violation and a summary.
-fn sweep(seeds: impl Iterator<Item = u64> + Clone) -> Sweep {
-    let (mut summary, mut failed) = (BTreeMap::<String, u64>::new(), Vec::new());
-    let mut untested = Vec::from(Guarantee::ALL);
-    for seed in seeds.clone() {
-        let scenario = generator::draw(seed);
-        let trace = world::play(&scenario);
-        for (guarantee, verdict) in guarantees::check(&scenario, &trace) {
-            if let Verdict::Broken(how) = &verdict {
-                println!("seed {seed} breaks {guarantee:?}: {how}");
-                failed.push(seed);
-            }
-            if verdict != Verdict::Untested {
-                untested.retain(|it| *it != guarantee);
-            }
-            let line = format!("{guarantee:?}: {}", verdict.name());
-            *summary.entry(line).or_default() += 1;
-        }
-        if failed.contains(&seed) || seeds.clone().count() == 1 {
-            println!("{scenario}{trace}");
-        }
-    }
-    for (line, seeds) in summary {
-        println!("{seeds:>6} {line}");
-    }
-    failed.dedup();
-    Sweep { failed, untested }
-}
+use sweep::sweep;
 
 #[test]
 fn first_seeds_keep_the_guarantees() {

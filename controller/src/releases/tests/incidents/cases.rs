@@ -1,11 +1,11 @@
-//! Incidents that are written out. Each also has to keep the four guarantees.
+//! Incidents that are written out. Each also has to keep the guarantees.
 
 use super::guarantees::{self, Verdict};
 use super::pipeline::KILLED;
 use super::scenario::JobKind::{Normal, Undo, Urgent};
 use super::scenario::Symptom::{AllButRoot, Checkout, Dead, Errors, Hangs, Slow, Unreadable};
 use super::scenario::{
-    Abort, Absence, Fault, Job, Onset, Scenario, Service, Slot, Target, Traffic,
+    Abort, Absence, Comeback, Fault, Job, Onset, Scenario, Service, Slot, Target, Traffic,
 };
 use super::trace::Trace;
 use super::world;
@@ -25,14 +25,8 @@ const TRAFFIC: Traffic = Traffic {
 };
 
 fn shop(traffic: Traffic, jobs: &[Job], faults: &[Fault]) -> Scenario {
-    let service = Service {
-        name: "shop".to_owned(),
-        traffic,
-        jobs: jobs.to_vec(),
-        faults: faults.to_vec(),
-    };
     Scenario {
-        services: vec![service],
+        services: vec![Service::new("shop", traffic, jobs, faults)],
         ..Scenario::default()
     }
 }
@@ -359,7 +353,7 @@ fn bot_among_few_users_fails_no_build() {
     scenario.absence = Some(Absence {
         start: 344,
         lasts: 16,
-        restarts: false,
+        comeback: Comeback::Resume,
     });
     expect(&scenario, &[0], 0);
 }
@@ -376,7 +370,7 @@ fn scattered_errors_in_the_watch_are_rolled_back() {
     scenario.absence = Some(Absence {
         start: 281,
         lasts: 21,
-        restarts: true,
+        comeback: Comeback::Restart,
     });
     scenario.seed = 31259;
     expect(&scenario, &[2], 150);

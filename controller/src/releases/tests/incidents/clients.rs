@@ -3,10 +3,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::random::Random;
-use super::scenario::{Service, Traffic};
+use super::scenario::{ApiTraffic, Service, Traffic};
 
 pub(super) const CHECKOUT: &str = "/checkout";
 const CART: &str = "/cart/items";
+pub(super) const API_READ: &str = "/api/v2/cart";
+const API_WRITE: &str = "/api/v2/orders";
+pub(super) const LONG_POLL: &str = "/api/v2/events";
+/// A type-ahead search cancels its request after this time.
+const KEYSTROKE_MS: u64 = 150;
 /// Each has a tenth of the users' requests.
 pub(super) const PATHS: [&str; 10] = [
     "/", "/", "/items", "/items", "/items", "/search", "/search", "/cart", CART, CHECKOUT,
@@ -26,6 +31,11 @@ pub(super) struct Request {
     pub(super) client: Client,
     pub(super) path: &'static str,
     pub(super) sent_ms: u64,
+    /// Its client gives up after this time.
+    pub(super) patience_ms: u64,
+    pub(super) is_retry: bool,
+    /// The position of the Envoy that gets it.
+    pub(super) envoy: usize,
 }
 
 pub(super) struct Clients {
@@ -33,14 +43,33 @@ pub(super) struct Clients {
     traffic: Traffic,
     random: Random,
     next_ms: f64,
+    api_random: Random,
+    next_api_ms: f64,
+    /// Each with the time at which it is due.
+    retries: Vec<Request>,
     has_page: BTreeSet<u64>,
     cookies: BTreeMap<u64, BTreeMap<String, String>>,
 }
 
 impl Request {
+    pub(super) const fn new(client: Client, path: &'static str, sent_ms: u64) -> Self {
+        Self {
+            client,
+            path,
+            sent_ms,
+            patience_ms: 60_000,
+            is_retry: false,
+            envoy: 0,
+        }
+    }
+
+    pub(super) const fn is_cancelled(self) -> bool {
+        self.patience_ms == KEYSTROKE_MS
+    }
+
     pub(super) fn method(self) -> &'static str {
         match self.path {
-            CART | CHECKOUT => "POST",
+            CART | CHECKOUT | API_WRITE => "POST",
             _ => "GET",
         }
     }
@@ -53,6 +82,9 @@ impl Clients {
             traffic: service.traffic,
             random: Random::new(seed, &service.name),
             next_ms: 1.0 / service.traffic.rate,
+            api_random: Random::new(seed, "api"),
+            next_api_ms: 1.0,
+            retries: Vec::new(),
             has_page: BTreeSet::new(),
             cookies: BTreeMap::new(),
         }
@@ -63,7 +95,7 @@ impl Clients {
         let (traffic, random) = (self.traffic, &mut self.random);
         let mut due = Vec::new();
         while self.next_ms <= sent_ms as f64 {
-            self.next_ms -= 1000.0 * random.fraction().ln() / traffic.rate;
+            self.next_ms -= 1000.0 * random.fraction().ln() / traffic.rate_at(sent_ms / 1000);
             let user = random.within(0..traffic.users);
             let opens_page = user < traffic.open_pages && !self.has_page.contains(&user);
             let path = random.pick(&PATHS);
@@ -75,15 +107,57 @@ impl Clients {
         if let Some(status) = traffic.bot.filter(|_| sent_ms.is_multiple_of(1000)) {
             due.push((Client::Bot(status), "/search"));
         }
-        if traffic.has_v2 && sent_ms.is_multiple_of(300) {
-            due.push((Client::OfV2(random.within(0..50)), "/api/v2/cart"));
+        let mut requests = Vec::from_iter(due.into_iter().map(|(client, path)| Request {
+            patience_ms: traffic.patience * 1000,
+            ..Request::new(client, path, sent_ms)
+        }));
+        while let Some(api) = traffic.v2.filter(|_| self.next_api_ms <= sent_ms as f64) {
+            self.next_api_ms -= 1000.0 * self.api_random.fraction().ln() / api.rate;
+            // Requests of one step must not always queue behind those of the other version.
+            let position = self.api_random.within(0..requests.len() as u64 + 1);
+            requests.insert(position as usize, self.api_request(api, sent_ms));
         }
-        let request = |(client, path)| Request {
-            client,
-            path,
-            sent_ms,
+        let retries = self.retries.extract_if(.., |it| it.sent_ms <= sent_ms);
+        requests.extend(retries.map(|it| Request { sent_ms, ..it }));
+        requests
+    }
+
+    /// Notes a request that fails at this time.
+    pub(super) fn fail(&mut self, request: Request, ended_ms: u64) {
+        let is_user = matches!(request.client, Client::User(_) | Client::OfV2(_));
+        if self.traffic.retries && is_user && !request.is_retry {
+            self.retries.push(Request {
+                sent_ms: ended_ms + 500,
+                is_retry: true,
+                ..request
+            });
+        }
+    }
+
+    fn api_request(&mut self, api: ApiTraffic, sent_ms: u64) -> Request {
+        let random = &mut self.api_random;
+        let user = if random.chance(api.dominant) {
+            0
+        } else {
+            random.within(0..api.users)
         };
-        due.into_iter().map(request).collect()
+        if random.chance(api.long_polls) {
+            return Request::new(Client::OfV2(user), LONG_POLL, sent_ms);
+        }
+        let path = if random.chance(api.writes) {
+            API_WRITE
+        } else {
+            API_READ
+        };
+        let cancels = api.cancels_from.is_some_and(|it| sent_ms >= it * 1000) && random.chance(25);
+        Request {
+            patience_ms: if cancels {
+                KEYSTROKE_MS
+            } else {
+                self.traffic.patience * 1000
+            },
+            ..Request::new(Client::OfV2(user), path, sent_ms)
+        }
     }
 
     pub(super) fn headers(&mut self, request: Request) -> Vec<(&'static str, String)> {

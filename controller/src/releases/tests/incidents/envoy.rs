@@ -1,4 +1,4 @@
-//! One Envoy with one worker: the real filter, and a model of the router. Times are milliseconds.
+//! One Envoy: the real filter, and a model of the router. Times are milliseconds.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +8,7 @@ use ombre_filter::host::Clock;
 use ombre_filter::metrics::FilterMetrics;
 use ombre_filter::outcomes::{Prober, Recorder, Reporter, Uplink};
 use ombre_filter::stream::{RequestBuffers, decide_recorded};
-use ombre_plan::active::ActivePlan;
+use ombre_plan::active::PlanSnapshot;
 use ombre_plan::headers::HeaderMap;
 use ombre_plan::protection::RescuePair;
 
@@ -18,7 +18,6 @@ use super::scenario::{Service, Slot};
 use super::trace::Exchange;
 use super::upstreams::{Reply, Upstreams};
 
-pub(super) const NODE: &str = "edge";
 const ROUTE_TIMEOUT: u64 = 15_000;
 const PROBE_TIMEOUT: u64 = 5000;
 // Envoy's response flags UT, UF and DC.
@@ -27,18 +26,21 @@ const UNREACHABLE: u64 = 1 << 5;
 const CLIENT_GONE: u64 = 1 << 14;
 
 pub(super) struct Envoy {
-    pub(super) plan: ActivePlan,
     form: Form,
     uplink: Uplink,
     metrics: FilterMetrics,
-    buffers: RequestBuffers,
-    responses: PendingResponses,
-    recorder: Recorder,
+    workers: Vec<Worker>,
     reporter: Reporter,
     prober: Prober,
     /// By their end and their ID.
     streams: BTreeMap<(u64, u64), Stream>,
     last_id: u64,
+}
+
+struct Worker {
+    buffers: RequestBuffers,
+    responses: PendingResponses,
+    recorder: Recorder,
 }
 
 pub(super) struct Stream {
@@ -53,24 +55,28 @@ struct Attempt {
     status: u16,
     flags: u64,
     after: u64,
+    is_overloaded: bool,
 }
 
 impl Envoy {
-    pub(super) fn new() -> Self {
+    pub(super) fn new(number: usize, workers: usize) -> Self {
         let host = Host::default();
+        let breakers = Breakers::default();
+        let workers = (0..workers).map(|_| Worker {
+            buffers: RequestBuffers::default(),
+            responses: PendingResponses::default(),
+            recorder: Recorder::protecting(breakers.clone()),
+        });
         Self {
-            plan: ActivePlan::default(),
             form: Form::Specifier(Token("secret".to_owned())),
             uplink: Uplink {
                 cluster: "controller".to_owned(),
                 token: None,
-                node: NODE.to_owned(),
+                node: format!("edge-{number}"),
                 instance: 1,
             },
             metrics: FilterMetrics::define(&host),
-            buffers: RequestBuffers::default(),
-            responses: PendingResponses::default(),
-            recorder: Recorder::protecting(Breakers::default()),
+            workers: workers.collect(),
             reporter: Reporter::new(&host),
             prober: Prober::default(),
             streams: BTreeMap::new(),
@@ -78,9 +84,14 @@ impl Envoy {
         }
     }
 
+    pub(super) fn node(&self) -> &str {
+        &self.uplink.node
+    }
+
     /// Routes a request, and returns how it is going to end.
     pub(super) fn begin(
         &mut self,
+        plan: &PlanSnapshot,
         service: &Service,
         request: Request,
         headers: &[(&str, String)],
@@ -89,7 +100,7 @@ impl Envoy {
         let mut host = Host::at(request.sent_ms);
         host.request = HeaderMap::encode(headers);
         host.cluster.replace(service.name.clone());
-        self.decide(&host);
+        self.decide(plan, &host);
 
         let (mut slot, rescuer) = slots_of(&host.cluster.borrow());
         let mut attempt = Attempt::of(upstreams.answer(slot, request), ROUTE_TIMEOUT);
@@ -103,7 +114,7 @@ impl Envoy {
             }
         }
 
-        let patience = service.traffic.patience * 1000;
+        let patience = request.patience_ms;
         let status = (attempt.after <= patience).then_some(attempt.status);
         host.now += attempt.after.min(patience);
         host.flags = status.map_or(CLIENT_GONE, |_| attempt.flags);
@@ -118,6 +129,8 @@ impl Envoy {
             request,
             slot,
             status,
+            latency_ms: attempt.after.min(patience),
+            is_overloaded: attempt.is_overloaded,
         }
     }
 
@@ -125,21 +138,28 @@ impl Envoy {
     pub(super) fn end_next(&mut self, now: u64) -> Option<Stream> {
         let due = self.streams.first_entry().filter(|it| it.key().0 <= now)?;
         let ((_, id), stream) = due.remove_entry();
+        let position = id as usize % self.workers.len();
+        let worker = &mut self.workers[position];
         let host = &stream.host;
         if !host.response.is_empty() {
-            self.recorder.on_response_headers(host, id);
-            self.responses.on_response_headers(host, id);
-            self.recorder.mark_rescued(host);
-            self.recorder.on_response_body(host, id, 2000, true);
+            worker.recorder.on_response_headers(host, id);
+            worker.responses.on_response_headers(host, id);
+            worker.recorder.mark_rescued(host);
+            worker.recorder.on_response_body(host, id, 2000, true);
         }
-        self.recorder.on_end(host, id);
-        self.responses.on_end(id);
+        worker.recorder.on_end(host, id);
+        worker.responses.on_end(id);
         Some(stream)
     }
 
     /// Makes the probes that are due. `call` answers for a cluster.
-    pub(super) fn probe(&mut self, now: u64, mut call: impl FnMut(&str) -> Reply) {
-        let (host, probes) = (Host::at(now), self.plan.snapshot().probes());
+    pub(super) fn probe(
+        &mut self,
+        plan: &PlanSnapshot,
+        now: u64,
+        mut call: impl FnMut(&str) -> Reply,
+    ) {
+        let (host, probes) = (Host::at(now), plan.probes());
         self.prober.on_tick(&host, probes, self.reporter.open());
         for (token, cluster, _) in host.calls.take() {
             let status = Attempt::of(call(&cluster), PROBE_TIMEOUT)
@@ -150,12 +170,19 @@ impl Envoy {
     }
 
     /// Sends a report if one is due. `deliver` returns whether the controller has got it.
-    pub(super) fn report(&mut self, now: u64, deliver: impl Fn(&[u8]) -> bool) {
-        let (host, plan) = (Host::at(now), self.plan.snapshot());
-        let mut counted = self.recorder.take(host.now_us());
-        self.recorder.note_open(&mut counted, host.now_us());
+    pub(super) fn report(
+        &mut self,
+        plan: &PlanSnapshot,
+        now: u64,
+        deliver: impl Fn(&[u8]) -> bool,
+    ) {
+        let host = Host::at(now);
+        for Worker { recorder, .. } in &mut self.workers {
+            let mut counted = recorder.take(host.now_us());
+            recorder.note_open(&mut counted, host.now_us());
+            self.reporter.open().merge(&counted);
+        }
         self.reporter.set_monitoring(plan.is_monitoring());
-        self.reporter.open().merge(&counted);
         self.reporter
             .on_tick(&host, &self.uplink, plan.report_period().unwrap());
         for (token, _, report) in host.calls.take() {
@@ -164,21 +191,17 @@ impl Envoy {
         }
     }
 
-    fn decide(&mut self, host: &Host) {
+    fn decide(&mut self, plan: &PlanSnapshot, host: &Host) {
         self.last_id += 1;
-        let thread = (&self.form, Thread(&mut self.recorder, host));
-        decide_recorded(
-            thread,
-            host,
-            self.plan.snapshot(),
-            &self.metrics,
-            &mut self.buffers,
-        );
-        if let Some(counted) = self.buffers.take_counted() {
-            self.recorder.on_request(host, self.last_id, counted);
+        let position = self.last_id as usize % self.workers.len();
+        let worker = &mut self.workers[position];
+        let thread = (&self.form, Thread(&mut worker.recorder, host));
+        decide_recorded(thread, host, plan, &self.metrics, &mut worker.buffers);
+        if let Some(counted) = worker.buffers.take_counted() {
+            worker.recorder.on_request(host, self.last_id, counted);
         }
-        if let Some(headers) = self.buffers.take_response() {
-            self.responses.keep(self.last_id, headers);
+        if let Some(headers) = worker.buffers.take_response() {
+            worker.responses.keep(self.last_id, headers);
         }
     }
 }
@@ -187,13 +210,20 @@ impl Attempt {
     const fn of(reply: Reply, timeout: u64) -> Self {
         let (status, flags, after) = match reply {
             Reply::Refused => (503, UNREACHABLE, 1),
-            Reply::Status { code, after } if after < timeout => (code, 0, after),
-            Reply::Status { .. } | Reply::Never => (504, TIMED_OUT, timeout),
+            Reply::Status { code, after } | Reply::Overloaded { code, after }
+                if after < timeout =>
+            {
+                (code, 0, after)
+            }
+            Reply::Status { .. } | Reply::Overloaded { .. } | Reply::Never => {
+                (504, TIMED_OUT, timeout)
+            }
         };
         Self {
             status,
             flags,
             after,
+            is_overloaded: matches!(reply, Reply::Overloaded { .. }),
         }
     }
 }

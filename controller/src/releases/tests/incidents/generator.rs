@@ -1,10 +1,12 @@
 //! Draws the scenario of a seed. An undisturbed first job ramps until about 310 s, is watched until 430 s, and is home
 //! by 520 s, so the drawn times fall into every stage.
 
+mod production;
+
 use super::random::Random;
 use super::scenario::{
-    Abort, Absence, FIRST_BUILD, Fault, Job, JobKind, Onset, Scenario, Service, Slot, Symptom,
-    Target, Traffic,
+    Abort, Absence, ApiTraffic, Comeback, FIRST_BUILD, Fault, Job, JobKind, Onset, Scenario,
+    Service, Slot, Symptom, Target, Traffic,
 };
 
 const FIRST_JOB: u64 = 10;
@@ -28,6 +30,13 @@ const DEFECTS: [Symptom; 8] = [
 ];
 
 pub(super) fn draw(seed: u64) -> Scenario {
+    let mut scenario = draw_release(seed);
+    production::extend(&mut scenario, &mut Random::new(seed, "production"));
+    scenario
+}
+
+/// Its jobs and their faults alone: with one Envoy worker, unlimited servers and no operator.
+pub(super) fn draw_release(seed: u64) -> Scenario {
     let random = &mut Random::new(seed, "scenario");
     let mut services = vec![shop(random)];
     if random.chance(16) {
@@ -40,8 +49,13 @@ pub(super) fn draw(seed: u64) -> Scenario {
         absence: random.chance(20).then(|| Absence {
             start: random.within(15..520),
             lasts: random.within(2..45),
-            restarts: random.chance(60),
+            comeback: if random.chance(60) {
+                Comeback::Restart
+            } else {
+                Comeback::Resume
+            },
         }),
+        ..Scenario::default()
     }
 }
 
@@ -77,29 +91,21 @@ fn shop(random: &mut Random) -> Service {
             start + 5,
         ));
     }
-    if traffic.has_v2 && random.chance(50) {
+    if traffic.v2.is_some() && random.chance(50) {
         let (symptom, start) = (random.pick(&OUTAGES), random.within(0..500));
         faults.push(Fault::new(Target::Slot(Slot::V2), symptom, start).lasting(120));
     }
-    Service {
-        name: "shop".to_owned(),
-        traffic,
-        jobs,
-        faults,
-    }
+    Service::new("shop", traffic, &jobs, &faults)
 }
 
 fn neighbour(random: &mut Random) -> Service {
     let job = Job::new(JobKind::Normal, "r2", FIRST_JOB);
-    Service {
-        name: "stock".to_owned(),
-        traffic: Traffic {
-            rate: 6.0,
-            ..Traffic::BUSY
-        },
-        faults: Vec::from_iter(random.chance(30).then(|| build_fault(&job, random))),
-        jobs: vec![job],
-    }
+    let traffic = Traffic {
+        rate: 6.0,
+        ..Traffic::BUSY
+    };
+    let fault = random.chance(30).then(|| build_fault(&job, random));
+    Service::new("stock", traffic, &[job], fault.as_slice())
 }
 
 fn traffic(random: &mut Random) -> Traffic {
@@ -117,7 +123,8 @@ fn traffic(random: &mut Random) -> Traffic {
         patience: random.pick(&[3, 10, 60]),
         has_monitor: random.chance(40),
         bot: random.chance(20).then(|| random.pick(&[404, 500])),
-        has_v2: random.chance(15),
+        v2: random.chance(15).then_some(ApiTraffic::at(3.0)),
+        ..Traffic::BUSY
     }
 }
 

@@ -3,8 +3,9 @@
 use std::collections::BTreeSet;
 
 use super::pipeline::KILLED;
-use super::scenario::{Abort, Job, JobKind, Scenario, Service, Slot};
+use super::scenario::{Abort, FIRST_BUILD, Job, JobKind, Scenario, Service, Slot, Target};
 use super::trace::{Exchange, JobTrace, Second, ServiceTrace, Trace};
+use super::upstreams::Condition;
 
 /// A slot that loses at most this fraction of its requests would serve the users of one that loses most.
 const SERVING: f64 = 0.2;
@@ -15,6 +16,9 @@ pub(super) enum Guarantee {
     NobodyIsStranded,
     WrongMoveIsCheap,
     ExitCodeIsTrue,
+    StableIsSpared,
+    /// No published guarantee: a job deploys only to a slot without users, and names what it waits for.
+    JobsBehave,
 }
 
 /// From the best to the worst.
@@ -32,7 +36,7 @@ struct Check<'a> {
     trace: &'a ServiceTrace,
 }
 
-pub(super) fn check(scenario: &Scenario, trace: &Trace) -> [(Guarantee, Verdict); 4] {
+pub(super) fn check(scenario: &Scenario, trace: &Trace) -> [(Guarantee, Verdict); 6] {
     Guarantee::ALL.map(|guarantee| {
         let services = scenario.services.iter().zip(&trace.services);
         let checks = services.map(|(service, trace)| Check {
@@ -52,11 +56,13 @@ fn worst(verdicts: impl IntoIterator<Item = Verdict>) -> Verdict {
 }
 
 impl Guarantee {
-    pub(super) const ALL: [Self; 4] = [
+    pub(super) const ALL: [Self; 6] = [
         Self::WayBackIsKept,
         Self::NobodyIsStranded,
         Self::WrongMoveIsCheap,
         Self::ExitCodeIsTrue,
+        Self::StableIsSpared,
+        Self::JobsBehave,
     ];
 }
 
@@ -77,7 +83,9 @@ impl Check<'_> {
             Guarantee::ExitCodeIsTrue => {
                 worst(self.jobs().map(|(job, run)| self.exit_code(job, run)))
             }
+            Guarantee::JobsBehave => worst(self.jobs().map(|(job, run)| self.behaviour(job, run))),
             _ if traffic.rate < 5.0 || traffic.users < 20 => Verdict::Untested,
+            Guarantee::StableIsSpared => self.cost_of_failover(),
             Guarantee::WayBackIsKept => {
                 worst(self.jobs().map(|(job, run)| self.way_back(job, run)))
             }
@@ -91,8 +99,17 @@ impl Check<'_> {
         let (mut verdict, mut met) = (Verdict::Untested, Vec::<&Exchange>::new());
         for (at, second) in self.seconds().filter(|(at, _)| run.is_releasing(*at)) {
             let [home, canary] = &second.slots;
-            let is_worse = canary.build == Some(job.build) && canary.loss() > home.loss();
-            if !is_worse || home.is_slow || self.is_absent(at) {
+            // What an idle home does at first is no fault of its build.
+            let works_at_home =
+                |path| home.is_cold && !self.has_faulty_home() || home.loss_at(path) == 0.0;
+            let is_worse = canary.loss() > home.loss()
+                || canary.loss() > 0.0 && home.is_cold
+                || canary.api_loss > home.api_loss && home.loss() == 0.0;
+            if canary.build != Some(job.build)
+                || !is_worse
+                || home.is_slow && !home.is_cold
+                || self.is_absent(at)
+            {
                 met.clear();
                 continue;
             }
@@ -112,9 +129,15 @@ impl Check<'_> {
             }
             // For a hotfix, a new 403 may be the fix.
             let is_fault = |status| status != 403 || job.kind != JobKind::Urgent;
-            let lost = second.lost_at(Slot::Canary);
+            let moved = second
+                .exchanges
+                .iter()
+                .filter(|it| it.is_moved() && it.slot == Slot::Canary && it.is_lost());
+            let lost = second.lost_at(Slot::Canary).chain(moved);
             met.extend(lost.filter(|it| {
-                it.status.is_some_and(is_fault) && home.loss_at(it.request.path) == 0.0
+                it.status.is_some_and(is_fault)
+                    && !it.is_overloaded
+                    && works_at_home(it.request.path)
             }));
             if !met.is_empty() {
                 verdict = Verdict::Kept;
@@ -129,6 +152,8 @@ impl Check<'_> {
         for (at, second) in self.seconds().skip(1) {
             let is_owed = second.slot(slot).fails_most()
                 && second.slot(slot.other()).loss() <= SERVING
+                && self.has_room(second.slot(slot.other()))
+                && !second.is_held
                 && self.jobs().any(|(_, run)| run.is_releasing(at))
                 && !self.is_absent(at);
             // Users who are moved there later have their own time, and the third guarantee bounds their loss.
@@ -163,7 +188,7 @@ impl Check<'_> {
     fn moves_to(&self, slot: Slot) -> Verdict {
         let wrong = self.seconds().skip(1).filter(|(at, second)| {
             second.share(slot) > self.trace.at(at - 1).share(slot)
-                && second.slot(slot).fails_most()
+                && self.cannot_serve(second.slot(slot))
                 && !second.slot(slot.other()).fails_most()
                 && self.newest_slot(*at) == Some(slot.other())
                 && !self.is_commanded(*at)
@@ -184,7 +209,7 @@ impl Check<'_> {
                 let other = second.slot(slot.other());
                 let has_failed_too = other.build == left.build && other.fails_most();
                 second.share(slot) > before
-                    && second.slot(slot).fails_most()
+                    && self.cannot_serve(second.slot(slot))
                     && !(has_failed_too || self.is_absent(*at) || self.is_commanded(*at))
             });
         let of_moved_users = |(_, second): (u64, &Second)| {
@@ -220,11 +245,21 @@ impl Check<'_> {
             it.faults.is_empty()
                 && it.jobs.len() == 1
                 && it.jobs[0].abort.is_none()
+                && it.jobs[0].fails_at.is_none()
+                && it.commands.is_empty()
+                && it.servers.capacity(Slot::Canary) > it.traffic.rate
                 && it.traffic.users >= 20
         });
         let is_true = match code {
             0 => is_home,
             KILLED => true,
+            _ if self
+                .scenario
+                .absence
+                .is_some_and(|it| it.has_lost_state(at)) =>
+            {
+                true
+            }
             _ if is_undisturbed => false,
             _ if is_cancelled || run.deployments.is_empty() => true,
             2 => second.share_of(job) == 0.0,
@@ -237,6 +272,77 @@ impl Check<'_> {
         }
     }
 
+    /// The stable version's own users lose at most ten seconds' worth of requests in ten minutes, if it could serve them
+    /// alone. Only a failover that does not fit puts that to the test.
+    fn cost_of_failover(&self) -> Verdict {
+        let traffic = self.service.traffic;
+        let demand = traffic.highest_rate() + traffic.v2.map_or(0.0, |it| it.rate);
+        let first_move = self.trace.exchanges(..).find(|it| it.is_moved());
+        let Some(first_move) =
+            first_move.filter(|_| demand > self.service.servers.capacity(Slot::Home))
+        else {
+            return Verdict::Untested;
+        };
+        let start = first_move.request.sent_ms / 1000;
+        let losses = Vec::from_iter(self.seconds().skip(start as usize).map(|(at, second)| {
+            let slots = Slot::BOTH
+                .into_iter()
+                .filter(|slot| self.has_room(second.slot(*slot)) && !self.is_absent(at));
+            let lost = slots.flat_map(|slot| second.lost_at(slot));
+            lost.filter(|it| it.is_overloaded && !it.request.is_retry)
+                .count() as f64
+                / traffic.rate_at(at)
+        }));
+        let costs = losses
+            .windows(losses.len().min(600))
+            .map(|it| it.iter().sum::<f64>());
+        match costs.fold(0.0, f64::max) {
+            ..=10.0 => Verdict::Kept,
+            cost => self.broken(
+                start,
+                format!("a failover costs the stable version's users {cost:.0} s"),
+            ),
+        }
+    }
+
+    fn behaviour(&self, job: &Job, run: &JobTrace) -> Verdict {
+        if let Some(at) = run.silent_wait {
+            return self.broken(
+                at,
+                format!("the job of {} waits, and names no command", job.build),
+            );
+        }
+        match run
+            .deployments
+            .iter()
+            .find(|(at, slot)| self.trace.at(*at).share(*slot) > 0.0)
+        {
+            Some((at, slot)) => {
+                self.broken(*at, format!("{slot:?} is deployed to under its users"))
+            }
+            None => Verdict::Kept,
+        }
+    }
+
+    fn has_room(&self, slot: &Condition) -> bool {
+        slot.capacity > self.service.traffic.highest_rate()
+    }
+
+    /// Whether a slot would fail most requests if it had all users.
+    fn cannot_serve(&self, slot: &Condition) -> bool {
+        slot.fails_most() || slot.capacity < self.service.traffic.rate / 2.0
+    }
+
+    fn has_faulty_home(&self) -> bool {
+        let mut faults = self.service.faults.iter();
+        faults.any(|it| {
+            matches!(
+                it.target,
+                Target::Slot(Slot::Home) | Target::Build(FIRST_BUILD) | Target::Shared
+            )
+        })
+    }
+
     /// The slot that was deployed to last.
     fn newest_slot(&self, second: u64) -> Option<Slot> {
         let deployments = self.trace.jobs.iter().flat_map(|job| &job.deployments);
@@ -246,14 +352,17 @@ impl Check<'_> {
         newest.map(|(_, slot)| *slot)
     }
 
-    /// Whether an operator cancels a job in this second, which rolls its build back unconditionally.
+    /// Whether an operator gives a command in this second, which moves users unconditionally.
     fn is_commanded(&self, second: u64) -> bool {
         let mut jobs = self.scenario.services.iter().flat_map(|it| &it.jobs);
         jobs.any(|job| job.abort == Some((Abort::Cancel, second)))
+            || self.service.commands.iter().any(|(at, _)| *at == second)
     }
 
     fn is_absent(&self, second: u64) -> bool {
-        self.scenario.absence.is_some_and(|it| it.covers(second))
+        self.scenario
+            .absence
+            .is_some_and(|it| it.covers(second) || it.has_lost_state(second))
     }
 
     fn seconds(&self) -> impl Iterator<Item = (u64, &Second)> {

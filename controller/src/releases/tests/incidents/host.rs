@@ -2,6 +2,7 @@
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use ombre_filter::host::{
@@ -13,6 +14,7 @@ use ombre_plan::headers::HeaderMap;
 use ombre_plan::monitoring::FlowId;
 use ombre_plan::protection::{Passage, Protection, SharedState, StateStore};
 use ombre_plan::routing::ROUTE_HEADER;
+use parking_lot::Mutex;
 
 /// The Unix time at which every run starts, in milliseconds.
 pub(super) const EPOCH: u64 = 1_767_225_600_000;
@@ -34,8 +36,9 @@ pub(super) struct Host {
 
 pub(super) struct Thread<'a>(pub(super) &'a mut Recorder, pub(super) &'a Host);
 
-#[derive(Debug, Default)]
-pub(super) struct Breakers(RefCell<BTreeMap<u64, SharedState>>);
+/// The workers of one Envoy share these.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Breakers(Arc<Mutex<BTreeMap<u64, SharedState>>>);
 
 impl Host {
     pub(super) fn at(now: u64) -> Self {
@@ -162,6 +165,6 @@ impl ThreadState for Thread<'_> {
 
 impl StateStore for Breakers {
     fn update(&self, service: u64, change: &mut dyn FnMut(&mut SharedState)) {
-        change(self.0.borrow_mut().entry(service).or_default());
+        change(self.0.lock().entry(service).or_default());
     }
 }

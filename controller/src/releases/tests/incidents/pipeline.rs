@@ -60,7 +60,10 @@ impl Pipeline {
         if let Some(Step::Deploy(slot)) = self.runner.as_ref().map(Runner::step)
             && now == self.since + self.job.pull
         {
-            upstreams.restart(Slot::named(slot), self.job.build, now * 1000);
+            match Slot::named(slot) {
+                slot if self.job.fails_at == Some(slot) => upstreams.stop(slot),
+                slot => upstreams.restart(slot, self.job.build, now * 1000),
+            }
         }
         let Some(engine) = engine else { return };
         if self.job.abort == Some((Abort::Cancel, now)) {
@@ -74,6 +77,25 @@ impl Pipeline {
                 self.exit(exit, now);
             }
         }
+    }
+
+    /// Whether it waits for its verdict.
+    pub(super) fn is_following(&self) -> bool {
+        self.trace.exit.is_none()
+            && self
+                .runner
+                .as_ref()
+                .is_some_and(|it| *it.step() == Step::Follow)
+    }
+
+    /// What the controller says that the jobs are doing.
+    pub(super) fn activity(&self, engine: &Engine) -> String {
+        self.status(engine)
+            .jobs
+            .into_iter()
+            .flatten()
+            .map(|job| job.text)
+            .collect()
     }
 
     /// Sends the request of its step once. Returns the controller's answer if the step is over.
@@ -104,6 +126,11 @@ impl Pipeline {
         status.view.idle = idle;
         let lasted = now - self.since;
         let is_over = match step {
+            Step::Deploy(slot)
+                if lasted >= self.job.pull && self.job.fails_at == Some(Slot::named(&slot)) =>
+            {
+                return Err(Exit(1, "the deploy command has failed".to_owned()));
+            }
             Step::Deploy(_) => lasted >= self.job.pull,
             Step::AwaitReady(_) => status.readiness == Readiness::Ready || lasted >= PATIENCE,
             Step::ConfirmSwitch(_) => !status.on_trial || lasted >= PATIENCE,

@@ -15,7 +15,7 @@ use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
-use super::clients::{Client, Clients, PATHS, Request};
+use super::clients::{API_READ, Client, Clients, PATHS, Request};
 use super::pipeline::KILLED;
 use super::scenario::{Abort, Job, JobKind, Scenario, Service, Slot};
 use super::upstreams::{Reply, Upstreams};
@@ -193,16 +193,20 @@ impl Site {
             .traffic
             .bot
             .filter(|_| head.contains("x-user-id: bot"));
-        let request = Request {
-            client: bot.map_or(Client::Monitor, Client::Bot),
-            path: PATHS.into_iter().find(|it| *it == target).unwrap_or("/api"),
-            sent_ms: self.now_ms(),
-        };
+        let path = PATHS
+            .into_iter()
+            .find(|it| *it == target)
+            .unwrap_or(API_READ);
+        let request = Request::new(
+            bot.map_or(Client::Monitor, Client::Bot),
+            path,
+            self.now_ms(),
+        );
         let reply = self.upstreams.lock().answer(slot, request);
         match reply {
             Reply::Refused => None,
             Reply::Never => stream.read_line(&mut head).await.ok().map(drop),
-            Reply::Status { code, after } => {
+            Reply::Status { code, after } | Reply::Overloaded { code, after } => {
                 sleep(Duration::from_millis(after)).await;
                 let response = format!(
                     "HTTP/1.1 {code} \r\ncontent-type: text/html\r\ncache-control: no-cache\r\nconnection: close\r\ncontent-length: 2\r\n\r\nok"
@@ -243,7 +247,7 @@ mod long {
     #[ignore = "`bench/run replay` runs it"]
     fn drawn_incidents_end_alike() {
         let scenarios = seeds()
-            .map(generator::draw)
+            .map(generator::draw_release)
             .filter(|it| it.services.len() == 1 && it.absence.is_none());
         let incidents = scenarios.filter(|scenario| {
             let simulated = world::play(scenario).services.remove(0);

@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use ombre_release::machine::Command;
 use serde_json::{Value, json};
 
 /// The build that home runs at the start.
@@ -15,6 +16,18 @@ pub(super) struct Scenario {
     /// Whether they form a release group.
     pub(super) is_group: bool,
     pub(super) absence: Option<Absence>,
+    pub(super) fleet: Fleet,
+    /// The run lasts at least this long, even if all jobs have ended.
+    pub(super) duration: u64,
+    /// Leaves `degrade_to` out of the policy, for a comparison with a plain deployment.
+    pub(super) without_failover: bool,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Fleet {
+    pub(super) envoys: usize,
+    /// Of each Envoy.
+    pub(super) workers: usize,
 }
 
 #[derive(Clone, Debug)]
@@ -23,6 +36,47 @@ pub(super) struct Service {
     pub(super) traffic: Traffic,
     pub(super) jobs: Vec<Job>,
     pub(super) faults: Vec<Fault>,
+    pub(super) servers: Servers,
+    /// What operators run, each with its second.
+    pub(super) commands: Vec<(u64, Command)>,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Servers {
+    /// The time for which a request occupies a worker.
+    pub(super) work_ms: u64,
+    /// By slot. `None` has no limit.
+    pub(super) pools: [Option<Pool>; 3],
+    pub(super) cold_start: Option<ColdStart>,
+}
+
+/// The hosts of one slot.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Pool {
+    pub(super) hosts: usize,
+    /// Of each host.
+    pub(super) workers: usize,
+    pub(super) overload: Overload,
+}
+
+/// What a host does when all its workers are busy.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Overload {
+    /// It queues requests for up to ten seconds, and serves them even if their clients have left.
+    Queue,
+    /// Beyond a short backlog, it answers with this status.
+    Shed(u16),
+}
+
+/// How home starts after it has been idle.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum ColdStart {
+    /// So many requests fail first.
+    StaleConnections(u64),
+    /// It is slow for ten seconds.
+    EmptyCache,
+    /// It has a tenth of its capacity until it has had requests for a minute.
+    ScaledDown,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -38,8 +92,31 @@ pub(super) struct Traffic {
     pub(super) has_monitor: bool,
     /// One client gets this status from every build, once a second.
     pub(super) bot: Option<u16>,
-    /// Whether other clients ask for the standing version v2.
-    pub(super) has_v2: bool,
+    /// The clients that ask for the standing version v2.
+    pub(super) v2: Option<ApiTraffic>,
+    pub(super) peak: Option<Peak>,
+    /// Whether clients send a failed request once more.
+    pub(super) retries: bool,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct ApiTraffic {
+    pub(super) rate: f64,
+    pub(super) users: u64,
+    /// The percentages of the requests that are writes, that are long polls, and that one caller sends.
+    pub(super) writes: u64,
+    pub(super) long_polls: u64,
+    pub(super) dominant: u64,
+    /// From this second on, clients cancel a quarter of their requests, as in a type-ahead search.
+    pub(super) cancels_from: Option<u64>,
+}
+
+/// A time in which the users' rate is multiplied.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Peak {
+    pub(super) start: u64,
+    pub(super) lasts: u64,
+    pub(super) factor: f64,
 }
 
 /// One run of `ombre release`.
@@ -51,6 +128,8 @@ pub(super) struct Job {
     /// Its deploy command pulls an image for this long, before it restarts the slot.
     pub(super) pull: u64,
     pub(super) abort: Option<(Abort, u64)>,
+    /// Its deploy command fails at this slot, and leaves it without a build.
+    pub(super) fails_at: Option<Slot>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -105,6 +184,12 @@ pub(super) enum Symptom {
     Checkout(u16),
     /// Everything but `/` gets a 500.
     AllButRoot,
+    /// The paths of v2 get this status.
+    Api(u16),
+    /// One of ten hosts answers 500.
+    BadHost,
+    /// The first Envoy cannot connect to it.
+    CutOff,
     /// It cannot read what other builds write. Each such write fails another half percent of its requests, up to 90%.
     Unreadable,
 }
@@ -121,8 +206,18 @@ pub(super) enum Onset {
 pub(super) struct Absence {
     pub(super) start: u64,
     pub(super) lasts: u64,
-    /// Otherwise it is only suspended.
-    pub(super) restarts: bool,
+    pub(super) comeback: Comeback,
+}
+
+/// How the controller continues after an absence.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Comeback {
+    Resume,
+    Restart,
+    /// It restarts from the backup of this second.
+    Restore(u64),
+    /// It restarts without any state.
+    Reinstall,
 }
 
 impl Scenario {
@@ -152,6 +247,12 @@ impl Scenario {
             "degrade": { "rescue": {} },
             "local_breaker": true,
         });
+        if self.without_failover {
+            service["versions"][2]
+                .as_object_mut()
+                .unwrap()
+                .remove("degrade_to");
+        }
         if self.is_group {
             service["rollout"]["group"] = json!("store");
             service["degrade"] = json!({});
@@ -168,8 +269,80 @@ impl Traffic {
         patience: 60,
         has_monitor: false,
         bot: None,
-        has_v2: false,
+        v2: None,
+        peak: None,
+        retries: false,
     };
+
+    pub(super) fn rate_at(&self, second: u64) -> f64 {
+        let peak = self
+            .peak
+            .filter(|it| (it.start..it.start + it.lasts).contains(&second));
+        self.rate * peak.map_or(1.0, |it| it.factor)
+    }
+
+    pub(super) fn highest_rate(&self) -> f64 {
+        self.rate * self.peak.map_or(1.0, |it| it.factor)
+    }
+}
+
+impl ApiTraffic {
+    pub(super) const fn at(rate: f64) -> Self {
+        Self {
+            rate,
+            users: 200,
+            writes: 20,
+            long_polls: 0,
+            dominant: 0,
+            cancels_from: None,
+        }
+    }
+}
+
+impl Default for Fleet {
+    fn default() -> Self {
+        Self {
+            envoys: 1,
+            workers: 1,
+        }
+    }
+}
+
+impl Service {
+    pub(super) fn new(name: &str, traffic: Traffic, jobs: &[Job], faults: &[Fault]) -> Self {
+        Self {
+            name: name.to_owned(),
+            traffic,
+            jobs: jobs.to_vec(),
+            faults: faults.to_vec(),
+            servers: Servers::UNLIMITED,
+            commands: Vec::new(),
+        }
+    }
+}
+
+impl Servers {
+    pub(super) const UNLIMITED: Self = Self {
+        work_ms: 30,
+        pools: [None; 3],
+        cold_start: None,
+    };
+
+    /// Home and the canary each have this pool, which serves `capacity` requests a second.
+    pub(super) fn limited(pool: Pool, capacity: f64) -> Self {
+        Self {
+            work_ms: (1000.0 * (pool.hosts * pool.workers) as f64 / capacity) as u64,
+            pools: [Some(pool), Some(pool), None],
+            cold_start: None,
+        }
+    }
+
+    /// In requests per second.
+    pub(super) fn capacity(&self, slot: Slot) -> f64 {
+        self.pools[slot as usize].map_or(f64::INFINITY, |pool| {
+            1000.0 * (pool.hosts * pool.workers) as f64 / self.work_ms as f64
+        })
+    }
 }
 
 impl Job {
@@ -180,6 +353,7 @@ impl Job {
             start,
             pull: 2,
             abort: None,
+            fails_at: None,
         }
     }
 }
@@ -221,6 +395,10 @@ impl Slot {
 }
 
 impl Absence {
+    pub(super) const fn has_lost_state(self, second: u64) -> bool {
+        second >= self.start && matches!(self.comeback, Comeback::Restore(_) | Comeback::Reinstall)
+    }
+
     pub(super) fn covers(self, second: u64) -> bool {
         (self.start..self.start + self.lasts).contains(&second)
     }
@@ -228,9 +406,18 @@ impl Absence {
 
 impl fmt::Display for Scenario {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        writeln!(f, "  group: {}, {:?}", self.is_group, self.absence)?;
+        writeln!(
+            f,
+            "  group: {}, {:?}, {:?}",
+            self.is_group, self.absence, self.fleet
+        )?;
         for service in &self.services {
             writeln!(f, "  {}: {:?}", service.name, service.traffic)?;
+            writeln!(
+                f,
+                "    {:?}, commands: {:?}",
+                service.servers, service.commands
+            )?;
             for job in &service.jobs {
                 writeln!(f, "    {job:?}")?;
             }

@@ -1,6 +1,9 @@
 //! What clients, upstreams and pipelines saw in one run.
 
 use std::fmt;
+use std::ops::RangeBounds;
+
+use ombre_api::health::ServiceHealth;
 
 use super::clients::{Client, Request};
 use super::scenario::{Job, Slot};
@@ -12,6 +15,12 @@ pub(super) struct Trace {
     pub(super) services: Vec<ServiceTrace>,
     /// The controller's history and the pipelines' logs, each line with its second. No guarantee reads it.
     pub(super) timeline: Vec<(u64, String)>,
+    /// The name of each alert in that history.
+    pub(super) alerts: Vec<String>,
+    /// The second of each revision of the policy document.
+    pub(super) revisions: Vec<u64>,
+    /// What the status says of the versions at the end.
+    pub(super) health: Vec<ServiceHealth>,
 }
 
 #[derive(Debug, Default, PartialEq)]
@@ -26,6 +35,8 @@ pub(super) struct Second {
     pub(super) slots: [Condition; 2],
     /// The fraction of the users that Envoy's documents give to home.
     pub(super) home_share: f64,
+    /// Whether an operator has paused the release, or it is locked.
+    pub(super) is_held: bool,
     /// The requests that were sent in it.
     pub(super) exchanges: Vec<Exchange>,
 }
@@ -37,6 +48,9 @@ pub(super) struct Exchange {
     pub(super) slot: Slot,
     /// `None` if the client gave up.
     pub(super) status: Option<u16>,
+    pub(super) latency_ms: u64,
+    /// Whether it was lost because its slot was full.
+    pub(super) is_overloaded: bool,
 }
 
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -47,6 +61,8 @@ pub(super) struct JobTrace {
     pub(super) released: Option<u64>,
     /// When it ended, and its exit code.
     pub(super) exit: Option<(u64, u8)>,
+    /// When it first waited for an operator without naming a command.
+    pub(super) silent_wait: Option<u64>,
 }
 
 impl ServiceTrace {
@@ -57,6 +73,17 @@ impl ServiceTrace {
     pub(super) fn lost(&self) -> usize {
         let of = |second: &Second| Slot::BOTH.map(|slot| second.lost_at(slot).count());
         self.seconds.iter().flat_map(of).sum()
+    }
+
+    /// The requests that were sent in these seconds.
+    pub(super) fn exchanges(
+        &self,
+        seconds: impl RangeBounds<u64>,
+    ) -> impl Iterator<Item = &Exchange> {
+        let within = (0..)
+            .zip(&self.seconds)
+            .filter(move |(at, _)| seconds.contains(at));
+        within.flat_map(|(_, second)| &second.exchanges)
     }
 
     pub(super) fn exit_codes(&self) -> Vec<u8> {
@@ -94,6 +121,21 @@ impl Second {
     }
 }
 
+impl Exchange {
+    pub(super) fn is_lost(&self) -> bool {
+        self.status != Some(200) && !self.request.is_cancelled()
+    }
+
+    pub(super) const fn is_for_v2(&self) -> bool {
+        matches!(self.request.client, Client::OfV2(_))
+    }
+
+    /// Whether a failover has moved it.
+    pub(super) fn is_moved(&self) -> bool {
+        self.is_for_v2() && self.slot != Slot::V2
+    }
+}
+
 impl JobTrace {
     /// Whether its build has been released, and it has not ended.
     pub(super) fn is_releasing(&self, second: u64) -> bool {
@@ -104,6 +146,6 @@ impl JobTrace {
 impl fmt::Display for Trace {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut lines = self.timeline.iter();
-        lines.try_for_each(|(second, line)| writeln!(f, "  {second:>4} s  {line:.200}"))
+        lines.try_for_each(|(second, line)| writeln!(f, "  {second:>4} s  {line:.400}"))
     }
 }

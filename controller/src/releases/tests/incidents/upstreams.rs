@@ -1,18 +1,32 @@
 //! The slots of one service: which build each runs, and how it answers. Times are milliseconds.
 
-use super::clients::{CHECKOUT, Client, PATHS, Request};
+use super::clients::{API_READ, CHECKOUT, Client, LONG_POLL, PATHS, Request};
+use super::queues::Queues;
 use super::random::Random;
-use super::scenario::{FIRST_BUILD, Fault, Onset, Service, Slot, Symptom, Target};
+use super::scenario::{
+    ColdStart, FIRST_BUILD, Fault, Onset, Servers, Service, Slot, Symptom, Target,
+};
+use super::warmth::Warmth;
 
 /// A slot refuses connections for this long after its deploy command.
 const RESTART: u64 = 2000;
-const LATENCY: u64 = 30;
+const POLL_TIME: u64 = 12_000;
+/// A pool that has scaled down has this many times fewer workers.
+const SCALED_DOWN: u64 = 10;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Reply {
     Refused,
     Never,
-    Status { code: u16, after: u64 },
+    Status {
+        code: u16,
+        after: u64,
+    },
+    /// Its host was full: it was shed, or queued until its client left.
+    Overloaded {
+        code: u16,
+        after: u64,
+    },
 }
 
 /// What a slot would do to its users, whether it has any or not.
@@ -24,11 +38,20 @@ pub(super) struct Condition {
     /// Whether clients would get no answer in time.
     pub(super) hangs: bool,
     pub(super) is_slow: bool,
+    /// The fraction of the moved requests that would be lost.
+    pub(super) api_loss: f64,
+    /// The requests that it could serve in a second.
+    pub(super) capacity: f64,
+    /// Whether it is recovering from a time without users.
+    pub(super) is_cold: bool,
 }
 
 pub(super) struct Upstreams {
     faults: Vec<Fault>,
     patience: u64,
+    servers: Servers,
+    queues: [Option<Queues>; 3],
+    home: Warmth,
     /// By slot, its build and when that was deployed.
     deployed: [Option<(&'static str, u64)>; 3],
     home_deployment: Option<u64>,
@@ -43,7 +66,10 @@ impl Condition {
     }
 
     pub(super) fn loss_at(&self, path: &str) -> f64 {
-        self.losses[PATHS.iter().position(|it| *it == path).unwrap()]
+        PATHS
+            .iter()
+            .position(|it| *it == path)
+            .map_or(self.api_loss, |at| self.losses[at])
     }
 
     pub(super) fn fails_most(&self) -> bool {
@@ -58,6 +84,9 @@ impl Upstreams {
             patience: service.traffic.patience * 1000,
             deployed: [Some((FIRST_BUILD, 0)), None, Some(("v2", 0))],
             home_deployment: None,
+            servers: service.servers,
+            queues: service.servers.pools.map(|pool| pool.map(Queues::new)),
+            home: Warmth::new(service.servers.cold_start, 0),
             new_records: 0,
             random: Random::new(seed, "upstreams"),
         }
@@ -69,12 +98,53 @@ impl Upstreams {
         }
     }
 
-    pub(super) const fn restart(&mut self, slot: Slot, build: &'static str, now: u64) {
+    pub(super) fn restart(&mut self, slot: Slot, build: &'static str, now: u64) {
         self.deployed[slot as usize] = Some((build, now));
+        self.queues[slot as usize] = self.servers.pools[slot as usize].map(Queues::new);
+        if slot == Slot::Home {
+            self.home = Warmth::new(self.servers.cold_start, now + RESTART);
+        }
+    }
+
+    pub(super) const fn stop(&mut self, slot: Slot) {
+        self.deployed[slot as usize] = None;
     }
 
     pub(super) fn answer(&mut self, slot: Slot, request: Request) -> Reply {
-        let mut after = LATENCY + self.random.within(0..10);
+        let now = request.sent_ms;
+        let reply = self.process(slot, request);
+        let work = self.servers.work_ms * self.shrinkage(slot, now);
+        if slot == Slot::Home && request.client != Client::Monitor {
+            self.home.note_request(now);
+        }
+        // A long poll waits without a worker.
+        let queues = self.queues[slot as usize]
+            .as_mut()
+            .filter(|_| request.path != LONG_POLL);
+        let (Reply::Status { code, after }, Some(queues)) = (reply, queues) else {
+            return reply;
+        };
+        match queues.admit(work, now) {
+            Err(code) => Reply::Overloaded { code, after: 1 },
+            Ok(wait) if (after..after + wait).contains(&request.patience_ms) => Reply::Overloaded {
+                code,
+                after: after + wait,
+            },
+            Ok(wait) => Reply::Status {
+                code,
+                after: after + wait,
+            },
+        }
+    }
+
+    /// What a worker does with a request.
+    fn process(&mut self, slot: Slot, request: Request) -> Reply {
+        let mut after = self.random.within(0..10)
+            + if request.path == LONG_POLL {
+                POLL_TIME
+            } else {
+                self.servers.work_ms
+            };
         let mut code = match request.client {
             Client::Bot(status) => status,
             _ => 200,
@@ -82,10 +152,11 @@ impl Upstreams {
         for symptom in self.symptoms(slot, request.sent_ms) {
             match symptom {
                 Symptom::Dead => return Reply::Refused,
+                Symptom::CutOff if request.envoy == 0 => return Reply::Refused,
                 Symptom::Hangs => return Reply::Never,
                 Symptom::Slow(latency) => after = after.max(latency),
                 _ if self.random.fraction() >= self.loss(symptom, request.path) => {}
-                Symptom::Checkout(status) => code = status,
+                Symptom::Checkout(status) | Symptom::Api(status) => code = status,
                 _ => code = 500,
             }
         }
@@ -101,8 +172,23 @@ impl Upstreams {
         Condition {
             build: self.build(slot),
             losses: PATHS.map(|path| 1.0 - served(path).product::<f64>()),
+            api_loss: 1.0 - served(API_READ).product::<f64>(),
+            capacity: self.servers.capacity(slot) / self.shrinkage(slot, now) as f64,
+            is_cold: self.cold_start(slot, now).is_some(),
             hangs: symptoms.iter().any(|it| self.outlasts_clients(*it)),
             is_slow: symptoms.iter().any(|it| matches!(it, Symptom::Slow(_))),
+        }
+    }
+
+    fn cold_start(&self, slot: Slot, now: u64) -> Option<ColdStart> {
+        self.home.state(now).filter(|_| slot == Slot::Home)
+    }
+
+    fn shrinkage(&self, slot: Slot, now: u64) -> u64 {
+        if self.cold_start(slot, now) == Some(ColdStart::ScaledDown) {
+            SCALED_DOWN
+        } else {
+            1
         }
     }
 
@@ -120,6 +206,9 @@ impl Upstreams {
     fn loss(&self, symptom: Symptom, path: &str) -> f64 {
         match symptom {
             Symptom::Dead => 1.0,
+            Symptom::CutOff => 0.0,
+            Symptom::BadHost => 0.1,
+            Symptom::Api(_) => path.starts_with("/api/").into(),
             Symptom::Hangs | Symptom::Slow(_) => self.outlasts_clients(symptom).into(),
             Symptom::Errors(percent) => f64::from(percent) / 100.0,
             Symptom::Checkout(_) => (path == CHECKOUT).into(),
@@ -146,6 +235,11 @@ impl Upstreams {
             let end = fault.lasts.map_or(u64::MAX, |lasts| start + lasts * 1000);
             (applies && (start..end).contains(&now)).then_some(fault.symptom)
         });
-        active.collect()
+        let cold = match self.cold_start(slot, now) {
+            Some(ColdStart::StaleConnections(_)) => Some(Symptom::Errors(100)),
+            Some(ColdStart::EmptyCache) => Some(Symptom::Slow(1500)),
+            Some(ColdStart::ScaledDown) | None => None,
+        };
+        active.chain(cold).collect()
     }
 }

@@ -1,25 +1,32 @@
 //! Plays a scenario, in steps of 100 ms.
 
+use std::iter::from_fn;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use ombre_plan::active::ActivePlan;
 use ombre_plan::document::Kind;
 use ombre_plan::outcomes::Report;
 use ombre_release::duration::{Millis, Moment};
 
 use super::clients::{Client, Clients, Request};
-use super::envoy::{Envoy, NODE};
+use super::envoy::Envoy;
 use super::fingerprint::Fingerprint;
 use super::host::EPOCH;
+use super::operator;
 use super::pipeline::Pipeline;
-use super::scenario::{Scenario, Service, Slot};
+use super::random::Random;
+use super::scenario::{Comeback, Scenario, Service, Slot};
 use super::trace::{Second, ServiceTrace, Trace};
 use super::upstreams::Upstreams;
 use crate::evidence::collector::Collector;
 use crate::evidence::outcomes::OutcomeInbox;
 use crate::http_clients;
-use crate::releases::tests::{Fixture, said};
-use crate::store::HistoryQuery;
+use crate::releases::health::Detail;
+use crate::releases::tests::{Fixture, said, start};
+use crate::store::{HistoryQuery, Store};
+use crate::testing::policies::publish;
 
 pub(super) const STEP_MS: u64 = 100;
 /// A run goes on for so many seconds after its last job, in which a rollback can still be reverted.
@@ -32,7 +39,14 @@ struct World<'s> {
     controller: Fixture,
     inbox: Arc<OutcomeInbox>,
     collector: Collector,
-    envoy: Envoy,
+    backups: tempfile::TempDir,
+    envoys: Vec<Envoy>,
+    balancer: Random,
+    /// All Envoys get a new document at once.
+    plan: ActivePlan,
+    /// What they repeat to the controller.
+    slot_note: String,
+    revisions: Vec<u64>,
     sites: Vec<Site<'s>>,
     now: u64,
     next_tick: u64,
@@ -53,10 +67,13 @@ struct Site<'s> {
 pub(super) async fn play(scenario: &Scenario) -> Trace {
     let mut world = World::new(scenario).await;
     while !world.is_over() {
-        let restart = scenario.absence.filter(|it| it.restarts);
-        if restart.is_some_and(|it| world.now == (it.start + it.lasts) * 1000) {
-            world.controller = world.controller.restart().await;
-            world.collector = connect(&world.controller, &world.inbox);
+        if let Some(absence) = scenario.absence {
+            if matches!(absence.comeback, Comeback::Restore(second) if world.now == second * 1000) {
+                Store::backup(world.controller.dir.path(), &world.backup()).unwrap();
+            }
+            if world.now == (absence.start + absence.lasts) * 1000 {
+                world = world.come_back(absence.comeback).await;
+            }
         }
         world.step().await;
     }
@@ -84,7 +101,14 @@ impl<'s> World<'s> {
             collector: connect(&controller, &inbox),
             controller,
             inbox,
-            envoy: Envoy::new(),
+            backups: tempfile::tempdir().unwrap(),
+            envoys: (0..scenario.fleet.envoys)
+                .map(|number| Envoy::new(number, scenario.fleet.workers))
+                .collect(),
+            balancer: Random::new(scenario.seed, "balancer"),
+            plan: ActivePlan::default(),
+            slot_note: String::new(),
+            revisions: Vec::new(),
             sites: sites.collect(),
             now: 0,
             next_tick: 0,
@@ -92,15 +116,45 @@ impl<'s> World<'s> {
         }
     }
 
+    fn backup(&self) -> PathBuf {
+        self.backups.path().join("backup")
+    }
+
+    async fn come_back(mut self, comeback: Comeback) -> Self {
+        match comeback {
+            Comeback::Resume => return self,
+            Comeback::Restart => self.controller = self.controller.restart().await,
+            Comeback::Restore(_) | Comeback::Reinstall => {
+                let dir = tempfile::tempdir().unwrap();
+                if self.backup().exists() {
+                    Store::restore(dir.path(), &self.backup()).unwrap();
+                }
+                let controller = &mut self.controller;
+                (controller.engine, controller.handle) =
+                    start(dir.path(), controller.machine.start());
+                controller.dir = dir;
+                publish(&controller.engine.publisher, &self.scenario.policy());
+                controller.tick().await;
+            }
+        }
+        self.controller
+            .engine
+            .publisher
+            .hear_notes(&self.slot_note, |_| true);
+        self.collector = connect(&self.controller, &self.inbox);
+        self
+    }
+
     fn is_over(&self) -> bool {
         let second = self.now / 1000;
         let mut jobs = self.sites.iter().flat_map(|site| &site.pipelines);
         second >= HORIZON
-            || jobs.all(|job| {
-                job.trace
-                    .exit
-                    .is_some_and(|(at, _)| second >= at + AFTERMATH)
-            })
+            || second >= self.scenario.duration
+                && jobs.all(|job| {
+                    job.trace
+                        .exit
+                        .is_some_and(|(at, _)| second >= at + AFTERMATH)
+                })
     }
 
     async fn step(&mut self) {
@@ -109,7 +163,7 @@ impl<'s> World<'s> {
             .absence
             .is_some_and(|it| it.covers(self.now / 1000));
         self.end_requests();
-        self.tick_envoy_if_started(is_running);
+        self.tick_envoys(is_running);
         if is_running && self.now >= self.next_tick {
             self.tick_controller().await;
         }
@@ -123,6 +177,15 @@ impl<'s> World<'s> {
 
     async fn begin_second(&mut self, is_running: bool) {
         for site in &mut self.sites {
+            if is_running {
+                operator::run(
+                    site.service,
+                    &mut self.controller,
+                    &mut site.pipelines,
+                    self.now / 1000,
+                )
+                .await;
+            }
             for pipeline in &mut site.pipelines {
                 let engine = is_running.then_some(&mut self.controller.engine);
                 pipeline
@@ -135,6 +198,7 @@ impl<'s> World<'s> {
             site.seconds.push(Second {
                 slots: Slot::BOTH.map(|slot| site.upstreams.condition(slot, self.now)),
                 home_share: site.home_share,
+                is_held: operator::is_held(&site.service.name, &self.controller),
                 exchanges: Vec::new(),
             });
         }
@@ -142,18 +206,31 @@ impl<'s> World<'s> {
 
     fn send_requests(&mut self) {
         for site in &mut self.sites {
-            for request in site.clients.requests(self.now) {
+            for mut request in site.clients.requests(self.now) {
+                request.envoy = self.balancer.within(0..self.envoys.len() as u64) as usize;
                 let headers = site.clients.headers(request);
-                let exchange =
-                    self.envoy
-                        .begin(site.service, request, &headers, &mut site.upstreams);
+                let exchange = self.envoys[request.envoy].begin(
+                    self.plan.snapshot(),
+                    site.service,
+                    request,
+                    &headers,
+                    &mut site.upstreams,
+                );
+                if exchange.is_lost() {
+                    site.clients.fail(request, self.now + exchange.latency_ms);
+                }
                 site.seconds.last_mut().unwrap().exchanges.push(exchange);
             }
         }
     }
 
     fn end_requests(&mut self) {
-        while let Some(stream) = self.envoy.end_next(self.now) {
+        let now = self.now;
+        for stream in self
+            .envoys
+            .iter_mut()
+            .flat_map(|envoy| from_fn(move || envoy.end_next(now)))
+        {
             for cookie in stream.host.set_cookies.take() {
                 let clients = &mut site_of(&mut self.sites, &stream.service).clients;
                 clients.keep_cookie(stream.client, &cookie);
@@ -161,36 +238,36 @@ impl<'s> World<'s> {
         }
     }
 
-    fn tick_envoy_if_started(&mut self, is_controller_running: bool) {
+    fn tick_envoys(&mut self, is_controller_running: bool) {
         if self.now == 0 {
             return;
         }
-        let probe = Request {
-            client: Client::Monitor,
-            path: "/",
-            sent_ms: self.now,
-        };
-        self.envoy.probe(self.now, |cluster| {
-            let upstreams = &mut site_of(&mut self.sites, cluster).upstreams;
-            upstreams.answer(Slot::named(cluster), probe)
-        });
-        self.envoy.report(self.now, |bytes| {
-            is_controller_running
-                && self
-                    .inbox
-                    .keep(Report::decode(bytes).unwrap(), bytes.len(), ageless())
-        });
+        let probe = Request::new(Client::Monitor, "/", self.now);
+        for envoy in &mut self.envoys {
+            envoy.probe(self.plan.snapshot(), self.now, |cluster| {
+                let upstreams = &mut site_of(&mut self.sites, cluster).upstreams;
+                upstreams.answer(Slot::named(cluster), probe)
+            });
+            envoy.report(self.plan.snapshot(), self.now, |bytes| {
+                is_controller_running
+                    && self
+                        .inbox
+                        .keep(Report::decode(bytes).unwrap(), bytes.len(), ageless())
+            });
+        }
     }
 
     async fn tick_controller(&mut self) {
         let engine = &mut self.controller.engine;
-        let applied = self.envoy.plan.decisions_revision();
-        engine.envoys.polled(
-            &said(NODE, applied.get()),
-            Kind::Decisions,
-            applied,
-            ageless(),
-        );
+        let applied = self.plan.decisions_revision();
+        for envoy in &self.envoys {
+            engine.envoys.polled(
+                &said(envoy.node(), applied.get()),
+                Kind::Decisions,
+                applied,
+                ageless(),
+            );
+        }
         let request = engine.scrape_request();
         let collected =
             self.collector
@@ -229,13 +306,22 @@ impl<'s> World<'s> {
     }
 
     fn fetch_documents(&mut self) {
-        let (publisher, plan) = (&self.controller.engine.publisher, &mut self.envoy.plan);
+        let (publisher, plan) = (&self.controller.engine.publisher, &mut self.plan);
         let active = publisher.status().active.unwrap();
         if (plan.policy_revision(), plan.decisions_revision())
             == (active.revision, active.decisions_revision)
+            || publisher.knows_less()
         {
             return;
         }
+        if plan.policy_revision() != active.revision {
+            self.revisions.push(self.now / 1000);
+        }
+        active
+            .compiled
+            .plan
+            .slot_note()
+            .clone_into(&mut self.slot_note);
         for kind in [Kind::Policy, Kind::Decisions] {
             let document = publisher.documents().subscribe(kind).borrow().clone();
             plan.apply(&document.unwrap().bytes).unwrap();
@@ -259,12 +345,23 @@ impl<'s> World<'s> {
             .engine
             .store
             .read(|store| store.history(&query));
-        let mut trace = Trace::default();
+        let compiled = self.controller.engine.compiled().unwrap();
+        let mut trace = Trace {
+            revisions: self.revisions,
+            health: self
+                .controller
+                .handle
+                .health(&compiled, Detail::Current, |_| true),
+            ..Trace::default()
+        };
         for entry in history.unwrap().into_iter().rev() {
             let second = entry.at.since(Moment::from_unix_millis(EPOCH)).get() / 1000;
             trace
                 .timeline
                 .push((second, format!("{}: {}", entry.service, entry.sentence())));
+            trace
+                .alerts
+                .extend(entry.detail["alert"].as_str().map(str::to_owned));
         }
         for site in self.sites {
             let logs = site.pipelines.iter().flat_map(|it| it.log.clone());
