@@ -122,6 +122,7 @@ impl Side<'_> {
                 policy.releases(),
                 side.policy.service(name).map(|it| it.chain.behind.clone()),
                 policy.terms_of(name),
+                Vec::from_iter(policy.health().map(|(_, spec)| spec)),
                 home,
                 Vec::from_iter(
                     policy
