@@ -297,13 +297,16 @@ impl<'a, E: Fn() -> [u8; 16]> Chooser<'a, '_, E> {
             reason = why;
         }
         let (mut degraded, mut moved_from) = (None, None);
+        let mut is_moved_by_share = false;
         if reason != Reason::Verification {
             if let Some(fallback) = self.decision.fallback(version) {
                 degraded = self.service.version(version);
                 version = fallback;
             } else if let Some(stable) = self.taken_over(version, quotas) {
                 (degraded, moved_from) = (self.service.version(version), Some(version));
-                version = stable;
+                let slot = self.slot_of_moved(stable);
+                (version, is_moved_by_share) = (slot.unwrap_or(stable), slot.is_some());
+                bucketed.keep_unit(self.rollout.get().map(|it| it.unit).unwrap_or_default());
             }
         }
         let counted = self.counted_unit();
@@ -336,6 +339,7 @@ impl<'a, E: Fn() -> [u8; 16]> Chooser<'a, '_, E> {
             reason,
             degraded,
             moved_from,
+            is_moved_by_share,
             color,
             request,
             unit: bucketed.unit,
@@ -349,9 +353,11 @@ impl<'a, E: Fn() -> [u8; 16]> Chooser<'a, '_, E> {
             is_unserved,
             is_split: self.split().is_active(),
             page,
-            allowed: self
-                .passage(version, degraded.is_none().then_some(reason), request)
-                .filter(|_| moved_from.is_none()),
+            allowed: match moved_from {
+                None => self.passage(version, degraded.is_none().then_some(reason), request),
+                Some(_) if is_moved_by_share => self.passage(version, Some(Reason::Rollout), None),
+                Some(_) => None,
+            },
             is_staged: stage.is_some() || self.smoke.is_some(),
             smoke: self.smoke,
             recolored_by: self.recolored_by(&color),

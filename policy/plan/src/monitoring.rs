@@ -83,6 +83,10 @@ impl MonitoredService {
         }
     }
 
+    pub(crate) const fn has_takeovers(&self) -> bool {
+        !self.takeovers.is_empty()
+    }
+
     pub(crate) fn takeover(&self, version: u8) -> Option<&Takeover> {
         self.takeovers.iter().find(|it| it.from == version)
     }

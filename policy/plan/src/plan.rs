@@ -58,6 +58,9 @@ pub struct Plan {
     pub(crate) measuring: MeasuringPlan,
     #[serde(skip)]
     pub(crate) monitoring: MonitoringPlan,
+    /// The services whose moved requests follow the rollout. Earlier controllers name none, and cannot read their counts.
+    #[serde(skip)]
+    pub(crate) split_failovers: Vec<u32>,
     #[serde(skip)]
     bindings: Bindings,
     /// In the order of the services, up to the last one that pins pages.

@@ -86,6 +86,8 @@ pub(crate) struct Choice<'a> {
     pub(crate) degraded: Option<&'a VersionPlan>,
     /// The number of that version, if a takeover has moved the request.
     pub(crate) moved_from: Option<u8>,
+    /// Whether the rollout has then chosen its slot.
+    pub(crate) is_moved_by_share: bool,
     pub(crate) color: ResolvedColor<'a>,
     pub(crate) request: Option<VersionRequest>,
     pub(crate) unit: ResolvedUnit<'a>,
@@ -270,6 +272,9 @@ impl<'a> Routed<'a> {
             .filter_map(|(position, visit)| self.plan.measuring.participation(*position, *visit));
         let unit = self.choice.fingerprint;
         let decided = match self.choice.reason {
+            _ if self.choice.moved_from.is_some() => {
+                self.choice.is_moved_by_share && (unit.is_some() || !self.choice.is_split)
+            }
             Reason::Default if self.choice.page.is_some() => false,
             Reason::Rollout | Reason::Diverted => true,
             Reason::Breaker if self.choice.rollout.is_some() => true,

@@ -66,11 +66,9 @@ impl Service {
             spec.is_new = self.is_monitored && version.name == *stable;
             spec
         });
-        Some(HealthSpec::new(
-            settings,
-            stable.clone(),
-            versions.collect(),
-        ))
+        let mut spec = HealthSpec::new(settings, stable.clone(), versions.collect());
+        spec.candidate = self.candidate().and(self.spare()).map(|it| it.name.clone());
+        Some(spec)
     }
 }
 

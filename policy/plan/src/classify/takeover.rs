@@ -17,6 +17,19 @@ impl<E: Fn() -> [u8; 16]> Chooser<'_, '_, E> {
         (may_move && !self.is_kept(monitored, version, takeover.kept, quotas)).then_some(to)
     }
 
+    /// The slot that the rollout gives the user of a moved request. `None` unless both slots may serve it.
+    #[cold]
+    pub(super) fn slot_of_moved(&self, stable: u8) -> Option<u8> {
+        let candidate = self.service.rollout.as_ref()?.candidate;
+        let may_split = self.plan.split_failovers.contains(&self.route.service)
+            && self.plan.roles(self.route.service)?.spare == Some(candidate)
+            && self.admission.is_eligible
+            && self.decision.fallback(candidate).is_none()
+            && self.decision.frozen(candidate).is_none();
+        let rollout = may_split.then(|| self.rollout())??;
+        Some(rollout.candidate.unwrap_or(stable))
+    }
+
     #[cold]
     fn is_kept(
         &self,

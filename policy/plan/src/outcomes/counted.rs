@@ -242,7 +242,7 @@ impl CountedRequest {
     ) {
         if Exemplar::rank(ending).is_some()
             && !self.is_diverted
-            && self.moved_from.is_none()
+            && !self.is_moved_past_release()
             && self.may_report_path()
             && let Some((service, version)) = self.service.as_ref().zip(self.version())
             && let Some(tally) =
@@ -291,7 +291,6 @@ impl CountedRequest {
         };
         if !self.decided
             || self.is_diverted
-            || self.moved_from.is_some()
             || self.details.options.is_none()
             || self.details.is_unsampled
             || ending == Ending::Misrouted
@@ -346,10 +345,19 @@ impl CountedRequest {
 
     /// The part of a batch that it is counted in.
     fn part_of<'b>(&self, batch: &'b mut Batch) -> &'b mut Batch {
-        match &self.lane {
-            Some(color) => batch.lane_mut(color),
-            None => batch,
+        let origin = self
+            .moved_from
+            .and_then(|from| self.service.as_ref()?.versions.get(usize::from(from)));
+        match (&self.lane, origin) {
+            (Some(color), _) => batch.lane_mut(color),
+            (None, Some(origin)) => batch.moved_mut(&origin.name),
+            (None, None) => batch,
         }
+    }
+
+    /// Whether a failover has sent it to the stable version regardless of any share, so that nothing compares with it.
+    const fn is_moved_past_release(&self) -> bool {
+        self.moved_from.is_some() && !self.decided
     }
 
     fn may_report_path(&self) -> bool {
@@ -410,10 +418,10 @@ impl CountedRequest {
         }
     }
 
-    /// The version for which it counts in a release. A moved request was meant for another API, so it counts for none.
+    /// The version for which it counts in a release.
     fn blamed(&self) -> Option<&CountedVersion> {
         match self.protection() {
-            _ if self.moved_from.is_some() => None,
+            _ if self.is_moved_past_release() => None,
             Some((Passage::ShortCircuited, protection)) => self
                 .service
                 .as_ref()?

@@ -6,6 +6,8 @@ use super::{CountedService, Ending, Fingerprint, Latency};
 
 /// The most samples of a flow. More are thinned out, whatever their outcome.
 const MOST_SAMPLES: usize = 4096;
+/// A worker follows all of this many requests in a second. Fewer samples mean that some are still open.
+const FEWEST_SAMPLES: u64 = 50;
 
 /// The requests of monitored services since the last report.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -29,6 +31,17 @@ pub struct Flow {
     pub requests: u64,
     /// The sampled requests that ended. They are never scaled up to `requests`.
     pub samples: Vec<SampledRequest>,
+    #[serde(skip)]
+    thinning: Thinning,
+}
+
+/// Keeps a sample uniform while it grows.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Thinning {
+    /// The requests that each kept sample stands for.
+    weight: u64,
+    /// Those that have been offered since the last kept one.
+    pending: u64,
 }
 
 /// Identifies a [`Flow`].
@@ -98,7 +111,46 @@ impl SampledRequest {
     }
 }
 
+impl Default for Thinning {
+    fn default() -> Self {
+        Self {
+            weight: 1,
+            pending: 0,
+        }
+    }
+}
+
+impl Thinning {
+    /// Whether to keep the next sample, which stands for so many requests.
+    const fn keeps(&mut self, weight: u64) -> bool {
+        self.pending += weight;
+        let is_kept = self.pending >= self.weight;
+        if is_kept {
+            self.pending -= self.weight;
+        }
+        is_kept
+    }
+}
+
 impl Flow {
+    /// Adds samples that each stand for so many requests.
+    fn extend(&mut self, samples: &[SampledRequest], weight: u64) {
+        if !samples.is_empty() && weight > self.thinning.weight {
+            self.thin_to(weight);
+        }
+        self.samples
+            .extend(samples.iter().filter(|_| self.thinning.keeps(weight)));
+        while self.samples.len() > MOST_SAMPLES {
+            self.thin_to(2 * self.thinning.weight);
+        }
+    }
+
+    #[cold]
+    fn thin_to(&mut self, weight: u64) {
+        let before = std::mem::replace(&mut self.thinning.weight, weight);
+        self.samples.retain(|_| self.thinning.keeps(before));
+    }
+
     fn name(&self) -> FlowName<'_> {
         FlowName {
             moved_from: self.moved_from.as_deref(),
@@ -110,18 +162,31 @@ impl Flow {
 impl Traffic {
     /// Counts requests that began.
     pub fn count(&mut self, name: FlowName<'_>, requests: u64) {
-        self.add(name, requests, &[]);
+        self.add(name, requests, &[], 1);
     }
 
     /// Adds a request that ended.
     pub fn sample(&mut self, name: FlowName<'_>, request: SampledRequest) {
-        self.add(name, 0, &[request]);
+        self.add(name, 0, &[request], 1);
     }
 
     /// Adds all of `other`.
     pub fn merge(&mut self, other: &Self) {
         for flow in &other.flows {
-            self.add(flow.name(), flow.requests, &flow.samples);
+            self.add(
+                flow.name(),
+                flow.requests,
+                &flow.samples,
+                flow.thinning.weight,
+            );
+        }
+    }
+
+    /// Lets the samples of one report stand for all its requests, so that a busy Envoy weighs more in a merge.
+    pub fn weigh_by_requests(&mut self) {
+        for flow in &mut self.flows {
+            let samples = (flow.samples.len() as u64).max(FEWEST_SAMPLES);
+            flow.thinning.weight = ((flow.requests + samples / 2) / samples).max(1);
         }
     }
 
@@ -130,6 +195,11 @@ impl Traffic {
         let before = self.flows.partition_point(|it| *it.service < *service);
         let own = self.flows.iter().skip(before);
         own.take_while(move |it| it.service == service)
+    }
+
+    /// All flows, each with its service.
+    pub fn flows(&self) -> impl Iterator<Item = (&str, &Flow)> {
+        self.flows.iter().map(|flow| (flow.service.as_str(), flow))
     }
 
     /// Whether it has no request.
@@ -158,7 +228,7 @@ impl Traffic {
     /// Keeps every `step`th sample.
     pub(super) fn thin(&mut self, step: usize) {
         for flow in &mut self.flows {
-            thin(&mut flow.samples, step);
+            flow.thin_to(flow.thinning.weight * step.max(1) as u64);
         }
     }
 
@@ -176,7 +246,7 @@ impl Traffic {
     }
 
     #[inline(never)]
-    fn add(&mut self, name: FlowName<'_>, requests: u64, samples: &[SampledRequest]) {
+    fn add(&mut self, name: FlowName<'_>, requests: u64, samples: &[SampledRequest], weight: u64) {
         let found = self.flows.binary_search_by(|it| it.name().cmp(&name));
         let at = found.unwrap_or_else(|at| {
             let flow = Flow {
@@ -186,20 +256,52 @@ impl Traffic {
                 moved_from: name.moved_from.map(str::to_owned),
                 requests: 0,
                 samples: Vec::new(),
+                thinning: Thinning::default(),
             };
             self.flows.insert(at, flow);
             at
         });
         if let Some(flow) = self.flows.get_mut(at) {
             flow.requests = flow.requests.saturating_add(requests);
-            flow.samples.extend_from_slice(samples);
-            while flow.samples.len() > MOST_SAMPLES {
-                thin(&mut flow.samples, 2);
-            }
+            flow.extend(samples, weight);
         }
     }
 }
 
-fn thin(samples: &mut Vec<SampledRequest>, step: usize) {
-    *samples = samples.iter().copied().step_by(step.max(1)).collect();
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_request_weighs_the_same_in_a_merge() {
+        let name = FlowName::new("shop", "v2", 0);
+        // The requests of each of the last ten of 50 Envoys, where the others have 800, and their part of the sample.
+        for (requests, expected) in [(800, 0.2), (3200, 0.5), (400, 1.0 / 9.0)] {
+            let mut sum = Traffic::default();
+            for envoy in 0..50 {
+                let (requests, ending) = if envoy < 40 {
+                    (800, Ending::Ok)
+                } else {
+                    (requests, Ending::ServerError)
+                };
+                let mut report = Traffic::default();
+                report.add(
+                    name,
+                    requests,
+                    &[SampledRequest::new(Fingerprint::new(0), ending, Latency::new(1, 2)); 400],
+                    1,
+                );
+                report.weigh_by_requests();
+                sum.merge(&report);
+            }
+            let samples = &sum.of("shop").next().unwrap().samples;
+            let part = samples.iter().filter(|it| it.ending != Ending::Ok).count() as f64
+                / samples.len() as f64;
+            assert!(
+                (part - expected).abs() < 0.01 && samples.len() > 2000,
+                "{part} of {}",
+                samples.len()
+            );
+        }
+    }
 }

@@ -103,6 +103,10 @@ impl Plan {
             (!probe_options.is_empty(), encoded(&probe_options)),
             (!self.smoke_routes.is_empty(), encoded(&self.smoke_routes)),
             (!self.chains.is_empty(), encoded(&self.chains)),
+            (
+                !self.split_failovers.is_empty(),
+                encoded(&self.split_failovers),
+            ),
             // This one stays last. In place of a missing list, its first byte reads as an empty one.
             (
                 !self.slot_note.is_empty(),
@@ -193,7 +197,10 @@ impl Plan {
                 (plan.smoke_routes, rest) = postcard::take_from_bytes(rest)?;
             }
             if !rest.is_empty() {
-                (plan.chains, _) = postcard::take_from_bytes(rest)?;
+                (plan.chains, rest) = postcard::take_from_bytes(rest)?;
+            }
+            if !rest.is_empty() {
+                (plan.split_failovers, _) = postcard::take_from_bytes(rest)?;
             }
             plan.take_first_section(first);
             plan.collect_token_headers();

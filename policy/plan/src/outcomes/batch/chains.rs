@@ -1,4 +1,5 @@
-//! The part of a batch that only call chains have: the requests of each lane, and how many had a context.
+//! The part of a batch that only call chains and failovers have: the requests that are compared apart from the others,
+//! and how many had a context.
 
 use super::{Batch, Format, VersionTally};
 use crate::color::Color;
@@ -7,16 +8,20 @@ use crate::outcomes::{ContextCounts, Traffic};
 /// Further lanes in one report are left out. A color counts only if the policy maps it, so clients cannot invent any.
 const MAX_LANES: usize = 1024;
 
-/// Both lists are sorted by name.
+/// All lists are sorted by name.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(in crate::outcomes) struct ChainCounts {
     /// By service.
     contexts: Vec<(String, ContextCounts)>,
     /// By color. These batches have no lanes of their own.
-    lanes: Vec<(String, Batch)>,
+    lanes: Lanes,
+    /// The same by the version that a failover has moved them from.
+    moved: Lanes,
 }
 
-/// A color, its health samples, and its encoded tallies.
+type Lanes = Vec<(String, Batch)>;
+
+/// A color or a version, its health samples, and its encoded tallies.
 type EncodedLane = (String, Traffic, Vec<u8>);
 
 impl Batch {
@@ -32,6 +37,19 @@ impl Batch {
     #[inline(never)]
     pub fn lane_mut(&mut self, color: &str) -> &mut Self {
         entry(&mut self.chains.lanes, color)
+    }
+
+    /// The moved requests whose slot a rollout has chosen, by the version that they were meant for.
+    pub fn moved(&self) -> impl Iterator<Item = (&str, &Self)> {
+        self.chains
+            .moved
+            .iter()
+            .map(|(version, part)| (version.as_str(), part))
+    }
+
+    #[inline(never)]
+    pub(crate) fn moved_mut(&mut self, version: &str) -> &mut Self {
+        entry(&mut self.chains.moved, version)
     }
 
     /// The contexts among the sampled requests of a service.
@@ -65,12 +83,15 @@ impl Batch {
         for (color, lane) in &other.lanes {
             self.lane_mut(color).merge(lane);
         }
+        for (version, part) in &other.moved {
+            self.moved_mut(version).merge(part);
+        }
     }
 }
 
 impl ChainCounts {
     pub(super) const fn is_empty(&self) -> bool {
-        self.contexts.is_empty() && self.lanes.is_empty()
+        self.contexts.is_empty() && self.lanes.is_empty() && self.moved.is_empty()
     }
 
     pub(in crate::outcomes) fn add_contexts(&mut self, service: &str, counts: ContextCounts) {
@@ -80,7 +101,7 @@ impl ChainCounts {
 
     pub(super) fn retain_services(&mut self, is_kept: &dyn Fn(&str) -> bool) {
         self.contexts.retain(|(service, _)| is_kept(service));
-        for (_, lane) in &mut self.lanes {
+        for (_, lane) in self.lanes.iter_mut().chain(&mut self.moved) {
             lane.retain_services(is_kept);
         }
     }
@@ -91,44 +112,67 @@ impl ChainCounts {
         is_name: fn(&str) -> bool,
     ) -> Option<(Self, &[u8])> {
         let (contexts, rest) = postcard::take_from_bytes(bytes).ok()?;
-        let (lanes, rest) = postcard::take_from_bytes::<Vec<EncodedLane>>(rest).ok()?;
-        if lanes.len() > MAX_LANES {
-            return None;
-        }
-        let lanes = lanes.into_iter().map(|lane| decode_lane(lane, is_name));
+        let (lanes, rest) = take_lanes(rest, is_name)?;
+        let (moved, rest) = take_lanes(rest, is_name)?;
         let chains = Self {
             contexts,
-            lanes: lanes.collect::<Option<_>>()?,
+            lanes,
+            moved,
         };
-        let is_valid = is_sorted(&chains.lanes)
+        let is_valid = chains
+            .lanes
+            .iter()
+            .all(|(color, _)| Color::parse(color.as_bytes()).is_some())
+            && chains.moved.iter().all(|(version, _)| is_name(version))
             && is_sorted(&chains.contexts)
             && chains.contexts.iter().all(|(service, _)| is_name(service));
         is_valid.then_some((chains, rest))
     }
 
     fn encode(self) -> Vec<u8> {
-        let lanes =
-            self.lanes
-                .into_iter()
-                .take(MAX_LANES)
-                .map(|(color, mut lane)| -> EncodedLane {
-                    let mut tallies = Vec::new();
-                    lane.versions
-                        .iter_mut()
-                        .for_each(|version| version.tally.seal());
-                    lane.encode_into(&mut tallies);
-                    (color, lane.traffic.unwrap_or_default(), tallies)
-                });
         // Writing plain data to memory cannot fail.
-        postcard::to_allocvec(&(self.contexts, Vec::from_iter(lanes))).unwrap_or_default()
+        postcard::to_allocvec(&(
+            self.contexts,
+            encode_lanes(self.lanes),
+            encode_lanes(self.moved),
+        ))
+        .unwrap_or_default()
     }
 }
 
+#[inline(never)]
+fn encode_lanes(lanes: Lanes) -> Vec<EncodedLane> {
+    let lanes = lanes
+        .into_iter()
+        .take(MAX_LANES)
+        .map(|(name, mut lane)| -> EncodedLane {
+            let mut tallies = Vec::new();
+            lane.versions
+                .iter_mut()
+                .for_each(|version| version.tally.seal());
+            lane.encode_into(&mut tallies);
+            (name, lane.traffic.unwrap_or_default(), tallies)
+        });
+    lanes.collect()
+}
+
+#[inline(never)]
+fn take_lanes(bytes: &[u8], is_name: fn(&str) -> bool) -> Option<(Lanes, &[u8])> {
+    let (encoded, rest) = postcard::take_from_bytes::<Vec<EncodedLane>>(bytes).ok()?;
+    if encoded.len() > MAX_LANES {
+        return None;
+    }
+    let lanes: Lanes = encoded
+        .into_iter()
+        .map(|lane| decode_lane(lane, is_name))
+        .collect::<Option<_>>()?;
+    is_sorted(&lanes).then_some((lanes, rest))
+}
+
 fn decode_lane(
-    (color, traffic, tallies): EncodedLane,
+    (name, traffic, tallies): EncodedLane,
     is_name: fn(&str) -> bool,
 ) -> Option<(String, Batch)> {
-    Color::parse(color.as_bytes())?;
     let mut lane = Batch {
         traffic: Some(traffic.is_valid(is_name).then_some(traffic)?),
         ..Batch::default()
@@ -140,7 +184,7 @@ fn decode_lane(
         lane.versions.push(next);
         rest = after;
     }
-    Some((color, lane))
+    Some((name, lane))
 }
 
 fn is_sorted<T>(list: &[(String, T)]) -> bool {

@@ -33,10 +33,9 @@ impl CountedRequest {
         if let Some(context) = health.context.filter(|_| !health.is_probe) {
             batch.chains.add_contexts(&service.name, context.into());
         }
-        let batch = if health.is_own_lane {
-            batch
-        } else {
-            self.part_of(batch)
+        let batch = match &self.lane {
+            Some(color) if !health.is_own_lane => batch.lane_mut(color),
+            _ => batch,
         };
         let mut add = |version, ending| {
             let latency = Latency::new(micros, service.limit);
