@@ -32,6 +32,12 @@ pub struct VersionHealth {
     pub guard: Option<String>,
     /// Where its requests are and what comes next, unless it simply serves them.
     pub message: Option<String>,
+    /// During a failover, the percentage of its clients that the stable version serves.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub moved_share: Option<f64>,
+    /// Whether it has become slower than `degrade.sustained` allows.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_slow: bool,
     /// The percentage of the service's requests that it serves. `null` while the service has none.
     pub share: Option<f64>,
     /// Its current figures.

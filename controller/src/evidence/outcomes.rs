@@ -2,11 +2,13 @@
 //! statistics.
 
 mod envoys;
+mod failures;
 mod inbox;
 mod lanes;
 mod reporters;
 mod rows;
 
+pub(crate) use failures::FailuresByEnvoy;
 pub use inbox::OutcomeInbox;
 pub(super) use lanes::{LaneEvidence, LaneTallies, append};
 pub(crate) use reporters::Reported;

@@ -110,7 +110,19 @@ impl Engine {
                 || member.release.stable_failed.is_some();
             member.attempt.candidate == version || member.attempt.stable == version && judges_stable
         });
-        if is_judged || is_rerouted(version) {
+        // The failover's alert then says that the stable version is full, and nobody should look for a fault in it.
+        let records = active
+            .compiled
+            .slots
+            .health
+            .get(service)
+            .into_iter()
+            .flat_map(BTreeMap::values);
+        let is_overloaded = version == stable
+            && records
+                .filter_map(VersionRecord::episode)
+                .any(|it| it.may_overload_stable(self.now()));
+        if is_judged || is_overloaded || is_rerouted(version) {
             Oversight::Other
         } else if is_kept || is_rerouted(stable) {
             Oversight::Kept
@@ -143,7 +155,8 @@ impl Engine {
                 service,
                 monitored.health.spec(),
                 version,
-            );
+            )
+            .at_envoys(monitors.failures.culprits(service, version));
             for notice in notices {
                 let text = sentences::notice(&subject, *notice);
                 if let Some(alert) = sentences::alert(&subject, *notice, &text, now) {

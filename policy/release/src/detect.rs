@@ -9,4 +9,5 @@ pub mod breaker;
 pub(crate) mod checks;
 pub mod guardrail;
 pub mod judge;
+pub(crate) mod queue;
 pub mod triggers;

@@ -6,10 +6,12 @@
 //!
 //! A [`ServiceHealth`] has the monitors of one service. Its [step](ServiceHealth::step) raises the alerts, and runs the
 //! guard of each version with `degrade_to`: an [`Episode`] moves the version's requests to the stable one, checks that
-//! they fare better there, tries the version again, and returns them. What a step decides is a [`VersionRecord`], which the
+//! they fare better there and leave room for its own users, tries the version again, and returns them.
+//! What a step decides is a [`VersionRecord`], which the
 //! controller stores before any filter acts on it.
 
 mod background;
+mod cancellations;
 mod counts;
 mod episode;
 mod fault;
@@ -17,6 +19,9 @@ mod monitor;
 mod moves;
 mod record;
 mod service;
+mod stable_users;
+mod throttle;
+mod tries;
 mod window;
 
 use crate::finding::Count;

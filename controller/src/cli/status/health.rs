@@ -49,6 +49,7 @@ fn row(service: &str, version: &VersionHealth) -> [String; 7] {
     let traffic = &version.traffic;
     let health = match version.guard.as_deref() {
         Some(guard @ ("degraded" | "recovering")) => guard.to_owned(),
+        _ if version.is_slow && version.health == "serving" => "slow".to_owned(),
         _ => version.health.replace('_', " "),
     };
     [

@@ -1,4 +1,5 @@
-//! Collects the requests of a release that went on to a lane, and passes on those that count for its builds.
+//! Collects the requests of a release that went on to a lane or were moved by a failover, and
+//! passes on those that count for its builds.
 
 use std::collections::BTreeMap;
 use std::mem::take;
@@ -14,9 +15,15 @@ use super::{ReleaseTallies, Reported};
 /// Bounds the memory of a release that outlasts many pull requests.
 const MAX_LANES: usize = 1024;
 
-/// The lanes of one release, by color.
+/// The lanes of one release.
 #[derive(Clone, Debug, Default)]
-pub(in crate::evidence) struct LaneTallies(BTreeMap<String, Lane>);
+pub(in crate::evidence) struct LaneTallies(BTreeMap<LaneKey, Lane>);
+
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum LaneKey {
+    Color(String),
+    MovedFrom(String),
+}
 
 /// What the lanes add to one tick.
 #[derive(Default)]
@@ -43,9 +50,17 @@ impl LaneTallies {
         if self.0.len() > MAX_LANES {
             self.0.clear();
         }
-        for (color, batch) in reported.batch.lanes() {
+        let colors = reported
+            .batch
+            .lanes()
+            .map(|(color, batch)| (LaneKey::Color(color.to_owned()), batch));
+        let moved = reported
+            .batch
+            .moved()
+            .map(|(version, batch)| (LaneKey::MovedFrom(version.to_owned()), batch));
+        for (key, batch) in colors.chain(moved) {
             if batch.service(service).next().is_some() {
-                let lane = self.0.entry(color.to_owned()).or_default();
+                let lane = self.0.entry(key).or_default();
                 lane.totals.add_batch(service, spec, batch, str::to_owned);
                 lane.sample.add_batch(service, spec, batch, sample_of);
             }
@@ -61,13 +76,17 @@ impl LaneTallies {
     ) -> LaneEvidence {
         let mut evidence = LaneEvidence::default();
         let share = member.release.phase.share();
-        for (color, lane) in &mut self.0 {
+        for (key, lane) in &mut self.0 {
+            let facts = match key {
+                LaneKey::Color(color) => facts(color),
+                LaneKey::MovedFrom(_) => LaneFacts::MOVED,
+            };
             let mut details = lane.totals.details(&member.spec).unwrap_or_default();
             let mut totals = take(&mut lane.totals).into_outcomes(&member.spec);
             let mut sample = take(&mut lane.sample).into_outcomes(&member.spec);
-            let has_symptoms =
-                lane.filter
-                    .apply(&mut totals, &mut sample, facts(color), share, now);
+            let has_symptoms = lane
+                .filter
+                .apply(&mut totals, &mut sample, facts, share, now);
             if !has_symptoms {
                 details.exemplars.clear();
             }

@@ -8,6 +8,7 @@ use ombre_release::duration::{Millis, Moment};
 
 use super::OutcomeInbox;
 use super::envoys::ByEnvoy;
+use super::failures::FailuresByEnvoy;
 use crate::evidence::unseen::SeenEnvoys;
 
 /// Filters report twice a second. One that is silent for this long is missing.
@@ -41,6 +42,8 @@ pub(crate) struct Reported {
     pub(super) batch: Batch,
     /// The totals and the zone of each, if several report.
     pub(super) envoys: ByEnvoy<Batch>,
+    /// How many sampled requests of each version have failed at which Envoy.
+    pub(crate) failures: FailuresByEnvoy,
     /// The Envoys that report.
     pub(crate) fresh: SeenEnvoys,
     /// The `node.id`s of those that count between releases too. An idle one reports too rarely to stay fresh.
@@ -96,7 +99,8 @@ impl Reporters {
         serving: impl FnOnce() -> BTreeSet<String>,
         now: Moment,
     ) -> Option<Reported> {
-        let (batch, envoys) = self.read_inbox(now);
+        let mut failures = FailuresByEnvoy::default();
+        let (batch, envoys) = self.read_inbox(&mut failures, now);
         self.known.retain(|_, it| now.since(it.heard) < REMEMBERED);
         if self.known.is_empty() {
             return None;
@@ -115,6 +119,7 @@ impl Reporters {
         let serving = serving.iter().map(|node| is_fresh.get(node.as_str()));
         Some(Reported {
             batch,
+            failures,
             envoys: if is_fresh.len() > 1 {
                 envoys
             } else {
@@ -128,9 +133,13 @@ impl Reporters {
         })
     }
 
-    fn read_inbox(&mut self, now: Moment) -> (Batch, ByEnvoy<Batch>) {
+    fn read_inbox(
+        &mut self,
+        failures: &mut FailuresByEnvoy,
+        now: Moment,
+    ) -> (Batch, ByEnvoy<Batch>) {
         let (mut sum, mut envoys) = (Batch::default(), ByEnvoy::<Batch>::default());
-        for Report { head, batch } in self.inbox.take() {
+        for Report { head, mut batch } in self.inbox.take() {
             let (envoy, id) = (
                 (head.node.clone(), head.instance),
                 (head.epoch, head.sequence),
@@ -144,6 +153,11 @@ impl Reporters {
             if !reporter.recent.contains(&id) {
                 reporter.recent.truncate(RECENT_REPORTS - 1);
                 reporter.recent.push_front(id);
+                if reporter.is_monitoring {
+                    let traffic = batch.traffic_mut();
+                    traffic.weigh_by_requests();
+                    failures.add(&head.node, traffic);
+                }
                 sum.merge(&batch);
                 if !batch.is_empty()
                     && let Some(own) = envoys.entry(&head.node)

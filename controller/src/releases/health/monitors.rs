@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 
 use ombre_release::duration::{Millis, Moment};
 use ombre_release::fleet::{Fleet, Samples};
-use ombre_release::health::{Monitor, Oversight, ServiceHealth};
+use ombre_release::health::{Health, Monitor, Oversight, ServiceHealth};
 
 use crate::envoys::Envoy;
 use crate::evidence::chains::ChainMonitor;
-use crate::evidence::outcomes::Reported;
+use crate::evidence::outcomes::{FailuresByEnvoy, Reported};
 use crate::evidence::split::SplitMonitor;
 use crate::policies::compiled::Compiled;
 
@@ -20,6 +20,7 @@ const REPORTED: Millis = Millis::from_secs(8);
 pub(in crate::releases) struct Monitors {
     pub(super) services: BTreeMap<String, Monitored>,
     pub(in crate::releases) chains: ChainMonitor,
+    pub(super) failures: FailuresByEnvoy,
     /// By service, while it has a release.
     pub(super) splits: BTreeMap<String, SplitMonitor>,
     /// Whether the filter of any Envoy counts.
@@ -89,6 +90,16 @@ impl Monitors {
             let with_lanes = reported.filter(|_| self.chains.is_mostly_lanes(service));
             let lane_flows = with_lanes.into_iter().flat_map(|it| it.lane_flows(service));
             monitored.health.observe(flows.chain(lane_flows), now);
+        }
+        if let Some(reported) = reported {
+            self.failures
+                .follow(&reported.failures, |service, version| {
+                    let monitor = self
+                        .services
+                        .get(service)
+                        .and_then(|it| it.health.monitor(version));
+                    monitor.is_some_and(|it| it.health() != Health::Serving)
+                });
         }
     }
 

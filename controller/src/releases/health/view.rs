@@ -129,7 +129,8 @@ impl Viewer<'_> {
             self.service,
             of_service,
             &spec.name,
-        );
+        )
+        .at_envoys(self.monitors.failures.culprits(self.service, &spec.name));
         let oversight = self.monitored.oversight.get(&spec.name).copied();
         let episode = record.episode().filter(|_| spec.is_guarded);
         let mut view = VersionHealth::default();
@@ -148,6 +149,8 @@ impl Viewer<'_> {
         };
         view.guard = spec.is_guarded.then(|| guard.to_owned());
         view.message = episode.map(|it| sentences::stage(&subject, it, self.now));
+        view.moved_share = episode.map(|it| it.moved_share().as_percent());
+        view.is_slow = monitor.slowdown().is_some();
         let periods = record.periods().map(|period| {
             let mut view = TakeoverPeriod::default();
             view.began = period.began.unix_millis();
@@ -160,6 +163,9 @@ impl Viewer<'_> {
             _ if oversight == Some(Oversight::Other) || spec.is_new => None,
             (Some(episode), _) => Some(sentences::episode(&subject, episode, self.now)),
             (None, Some(count)) => Some(sentences::failing(&subject, count)),
+            (None, None) if let Some(fault) = monitor.slowdown() => {
+                Some(sentences::slow(&subject, &fault))
+            }
             (None, None) => monitor
                 .usual_excess(&of_service.settings)
                 .filter(|_| spec.is_guarded && monitor.health() == Health::Serving)

@@ -24,6 +24,8 @@ pub(in crate::releases) struct Subject<'s> {
     is_guarded: bool,
     /// The service behind it where its failures begin.
     failing_callee: Option<&'s str>,
+    /// The Envoys that have its failures to themselves.
+    envoys: Vec<&'s str>,
 }
 
 impl<'s> Subject<'s> {
@@ -43,7 +45,12 @@ impl<'s> Subject<'s> {
             slots: slots.filter(|_| own.is_some_and(|it| it.is_new)),
             is_guarded: own.is_some_and(|it| it.is_guarded),
             failing_callee: chains.failing_callee(service),
+            envoys: Vec::new(),
         }
+    }
+
+    pub(in crate::releases) fn at_envoys(self, envoys: Vec<&'s str>) -> Self {
+        Self { envoys, ..self }
     }
 
     fn send_to(&self, to: &str) -> String {
@@ -58,14 +65,16 @@ impl<'s> Subject<'s> {
 pub(in crate::releases) fn notice(subject: &Subject<'_>, notice: Notice) -> String {
     let (version, stable) = (subject.version, &subject.spec.stable);
     match notice {
-        Notice::Moved(found) => format!(
-            "{}, so {stable} takes over its requests",
-            fault(subject, &found)
-        ),
+        Notice::Moved(found) => format!("{}, so it fails over to {stable}", fault(subject, &found)),
         Notice::Returned => format!("{version} has all its requests back"),
         Notice::Failing(count) => failing(subject, count),
         Notice::Degraded(found) => format!(
             "{}; {stable} serves its requests until it recovers",
+            fault(subject, &found)
+        ),
+        Notice::Slow(found) => slow(subject, &found),
+        Notice::StableFull(found) => format!(
+            "{}; {stable} is full, and serves only as many of them as its own users leave room for: fix {version}, or scale {stable} up",
             fault(subject, &found)
         ),
         Notice::Reverted(why) => format!(
@@ -85,9 +94,9 @@ pub(in crate::releases) fn alert(
 ) -> Option<NewEntry> {
     let name = match notice {
         Notice::Failing(_) if subject.slots.is_some() => "stable_failing",
-        Notice::Failing(_) => "version_failing",
+        Notice::Failing(_) | Notice::Slow(_) => "version_failing",
         Notice::Degraded(_) => "version_degraded",
-        Notice::Reverted(_) => "takeover_reverted",
+        Notice::Reverted(_) | Notice::StableFull(_) => "takeover_reverted",
         Notice::Recovered => VERSION_RECOVERED,
         _ => return None,
     };
@@ -104,17 +113,27 @@ pub(in crate::releases) fn failing(subject: &Subject<'_>, count: Count) -> Strin
     if let Some(slots) = subject.slots {
         return builds::failing(subject.service, slots, count, subject.failing_callee);
     }
-    let failed = failed(version, count);
+    let failed = failed(subject, count);
     let send = subject.send_to(stable);
     if let Some(callee) = subject.failing_callee {
         chains::blame(&failed, callee)
     } else if version == stable {
-        format!("{failed}, and no other version takes over for it: fix it, or release a fix")
+        format!("{failed}, and it has no version to fail over to: fix it, or release a fix")
     } else if subject.is_guarded {
-        format!("{failed}, and its guard has not moved them: fix it, or move them with {send}")
+        format!(
+            "{failed}, and fails over once a trigger fires and {stable} does clearly better: fix it, or move them now with {send}"
+        )
     } else {
         format!("{failed}: fix it, or if {stable} can answer them, run {send}")
     }
+}
+
+/// A version that has become slow, and keeps its requests.
+pub(in crate::releases) fn slow(subject: &Subject<'_>, found: &Fault) -> String {
+    format!(
+        "{}: fix it, or raise `degrade.sustained.latency`",
+        fault(subject, found)
+    )
 }
 
 /// A version whose guard has acted.
@@ -127,6 +146,10 @@ pub(in crate::releases) fn episode(
     let (since, stage) = (short(episode.began), stage(subject, episode, now));
     let keep = subject.send_to(subject.version);
     match episode.stage {
+        Stage::Moving(_) | Stage::Reverted(_) if episode.is_stable_full() => format!(
+            "{found} at {since}; {stage}: fix {}, or scale {} up",
+            subject.version, subject.spec.stable
+        ),
         Stage::Reverted(_) => format!("{found} at {since}; {stage}: fix {}", subject.version),
         Stage::Returning(_) => format!("{found} at {since}; {stage}"),
         _ => format!(
@@ -139,8 +162,18 @@ pub(in crate::releases) fn episode(
 /// Where the requests of a version are, and what comes next.
 pub(in crate::releases) fn stage(subject: &Subject<'_>, episode: &Episode, now: Moment) -> String {
     let (version, stable) = (subject.version, &subject.spec.stable);
+    let moved = episode.moved_share();
     match episode.stage {
-        Stage::Moving(_) => format!("{stable} takes over a few of its clients first"),
+        Stage::Moving(_) | Stage::Reverted(_) if episode.is_stable_full() => {
+            format!("{stable} is full, and serves {moved} of its clients")
+        }
+        Stage::Moving(_) => match episode.limited_by() {
+            Some(why) => format!(
+                "{stable} serves {moved} of its clients and gets more in steps, because {}",
+                setback(subject, why)
+            ),
+            None => format!("{stable} serves {moved} of its clients first"),
+        },
         Stage::Trying { .. } => {
             format!("{stable} serves its requests, apart from a few that try {version}")
         }
@@ -149,7 +182,10 @@ pub(in crate::releases) fn stage(subject: &Subject<'_>, episode: &Episode, now: 
         }
         Stage::Returning(clients) => format!("it has {clients} of its clients back"),
         Stage::Reverted(why) => {
-            format!("the move was taken back, because {}", setback(subject, why))
+            format!(
+                "none of its clients is moved, because {}",
+                setback(subject, why)
+            )
         }
         _ => {
             let wait = episode.next_try().map_or(Millis::ZERO, |at| at.since(now));
@@ -187,12 +223,20 @@ fn fault(subject: &Subject<'_>, fault: &Fault) -> String {
             "{version} exceeded the score, with {} failed and {hits} slow among its last {trials} requests",
             fault.errors.hits
         ),
-        _ => failed(version, fault.errors),
+        _ => failed(subject, fault.errors),
     }
 }
 
-fn failed(version: &str, Count { hits, trials }: Count) -> String {
-    format!("{version} failed {hits} of its last {trials} requests")
+fn failed(subject: &Subject<'_>, Count { hits, trials }: Count) -> String {
+    let place = match &subject.envoys[..] {
+        [] => String::new(),
+        [envoy] => format!(", nearly all at the Envoy {envoy}"),
+        envoys => format!(", nearly all at the Envoys {}", envoys.join(", ")),
+    };
+    format!(
+        "{} failed {hits} of its last {trials} requests{place}",
+        subject.version
+    )
 }
 
 fn setback(subject: &Subject<'_>, setback: Setback) -> String {
@@ -205,7 +249,7 @@ fn setback(subject: &Subject<'_>, setback: Setback) -> String {
             format!("{stable} was slow for {hits} of {trials} moved requests")
         }
         Setback::StableHarmed(Count { hits, trials }) => {
-            format!("{hits} of {trials} requests of {stable}'s own users then failed or were slow")
+            format!("{hits} of {trials} requests to {stable} failed or were slow during the move")
         }
         _ => format!("{stable} did no better"),
     }

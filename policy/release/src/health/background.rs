@@ -1,9 +1,10 @@
 //! What is usual for a version: its errors, slow requests, refusals and latencies over the last hours.
 
+use ombre_plan::outcomes::Latency;
 use serde::{Deserialize, Serialize};
 
 use super::counts::Counts;
-use super::window::{Bucket, Span};
+use super::window::{Bucket, Span, bin};
 use crate::duration::{Millis, Moment};
 use crate::finding::Count;
 use crate::samples::Histogram;
@@ -17,6 +18,8 @@ const HALF_LIFE: Millis = Millis::from_secs(6 * 3600);
 const KEPT: u64 = 2000;
 /// Ratios change with the time of day, so only this multiple of the usual one is a fault.
 const UNUSUAL: f64 = 2.0;
+/// No higher ratio of failures counts as a version's background.
+pub(super) const TOLERATED: f64 = 0.1;
 
 /// The requests of a version while nothing was wrong with it. Older ones weigh less.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -66,6 +69,24 @@ impl Background {
             Some(own) => self.counts = self.counts.minus(own),
             None => self.latency.merge(&bucket.latency),
         }
+        if self.is_known() {
+            self.counts.failed = self
+                .counts
+                .failed
+                .min((TOLERATED * self.counts.requests as f64) as u64);
+        }
+    }
+
+    /// Adds one request that took long.
+    pub(super) fn learn_long_poll(&mut self, one: &Counts, latency: Latency) {
+        self.counts = self.counts.plus(one);
+        self.latency
+            .merge(&[(bin(latency), one.answered())].into_iter().collect());
+    }
+
+    /// The time within which it answers nearly all requests.
+    pub(super) fn longest_latency(&self) -> Millis {
+        Millis::new(self.latency.quantile(0.99).unwrap_or(0.0) as u64)
     }
 
     pub(super) const fn is_known(&self) -> bool {

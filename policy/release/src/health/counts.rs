@@ -5,8 +5,6 @@ use serde::{Deserialize, Serialize};
 
 use crate::finding::Count;
 
-/// A client that leaves sooner has changed its mind, and was not kept waiting.
-const PATIENCE_US: u64 = 100_000;
 /// The answers that are no errors, and yet may mean that a version does not know the request.
 const REFUSALS: [Ending; 6] = [
     Ending::Redirect,
@@ -39,9 +37,6 @@ impl Counts {
         };
         match ending {
             Ending::Misrouted => return None,
-            _ if ending.is_unfinished() && latency.range(u64::MAX).end <= PATIENCE_US => {
-                return None;
-            }
             _ if ending.is_unfinished() => one.hung = 1,
             // A retry of the route has hidden the failure from the client.
             _ if ending.is_failure() && ending != Ending::Retried => one.failed = 1,
@@ -68,6 +63,17 @@ impl Counts {
 
     pub(super) fn errors(&self) -> Count {
         (self.failed.saturating_add(self.hung), self.requests).into()
+    }
+
+    /// What only a full server does to more requests than usual: it lets them time out, or answers 429.
+    pub(super) fn unserved(&self) -> Count {
+        let [.., too_many, _] = self.refused;
+        (self.hung.saturating_add(too_many), self.requests).into()
+    }
+
+    /// The errors and the 429s.
+    pub(super) fn losses(&self) -> Count {
+        self.unserved() + (self.failed, 0).into()
     }
 
     pub(super) fn failures(&self) -> Count {

@@ -2,10 +2,13 @@
 //!
 //! ```text
 //! fault -> Moving -> Degraded -> Trying -> Returning -> over
-//!            |  ^       | ^_________|__________|   the version still fails
-//!            v  |       v
-//!           Reverted <--+   the stable version does no better
+//!           |  ^       |  ^________|__________|   the version still fails
+//!           v  |       |
+//!          Reverted <--+   the stable version does no better, or its own users suffer
 //! ```
+//!
+//! After a setback, the [`Throttle`] decides how much is moved, and the first three stages follow from its share. The
+//! requests that stay then show a recovery, so the version needs no try.
 
 use ombre_plan::monitoring::Kept;
 use ombre_plan::share::Share;
@@ -16,17 +19,13 @@ use super::background::Symptom;
 use super::fault::{Cause, Fault};
 use super::monitor::RESTART;
 use super::moves::{Pair, Setback};
+use super::stable_users::Baseline;
+use super::throttle::{Load, State, Throttle, rest_of};
+use super::tries::{HANG_TIMEOUT, MIN_ANSWERS, Progress, ROUND_TRIP, Reach, Try};
 use crate::duration::{Millis, Moment};
 
 /// The shares of the clients that stay while the first ones are moved.
 const STAYING: [Share; 2] = [Share::whole_percent(80), Share::whole_percent(50)];
-/// The shares of the clients that a try asks.
-const TRIED: [Share; 4] = [
-    Share::whole_percent(5),
-    Share::whole_percent(20),
-    Share::whole_percent(50),
-    Share::FULL,
-];
 /// The steps of the return.
 const RETURNED: [Share; 3] = [
     Share::whole_percent(25),
@@ -35,15 +34,13 @@ const RETURNED: [Share; 3] = [
 ];
 /// A version that has all its clients back is watched for the time of this many steps.
 const WATCHED_STEPS: u64 = 3;
-/// A change has reached the filters, and their reports have come back, within this time. It is below two ticks.
-const ROUND_TRIP: Millis = Millis::new(1800);
 /// The first moved requests of a partial fault are watched for this long, or until there are enough.
 const WATCHED: Millis = Millis::from_secs(4);
 const ENOUGH_MOVED: u64 = 20;
-/// So many answers pass a try.
-const PROOF: u64 = 3;
-/// A request of a try that has not ended by then hangs.
-const HANGING: Millis = Millis::from_secs(10);
+/// The stable version's other requests are counted over this time.
+const LOAD_WINDOW: Millis = Millis::from_secs(10);
+/// After this time without a move, the stable version's failures are its own, and no longer a blip or a draining queue.
+const CATCH_UP: Millis = Millis::from_secs(45);
 /// The evidence that ends a return, in nats. A mistake costs only another wait.
 const RELAPSE: f64 = 4.5;
 /// The first and the longest wait before a move that was taken back is made again.
@@ -69,6 +66,16 @@ pub struct Episode {
     /// How often the wait before a try has doubled.
     tries: u32,
     reverts: u32,
+    #[serde(default)]
+    baseline: Baseline,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    throttle: Option<Throttle>,
+    /// What the last try has needed to get a request.
+    #[serde(default)]
+    reach: Reach,
+    /// When the requests that had stayed last showed a recovery.
+    #[serde(default)]
+    recovered_at: Moment,
 }
 
 /// Where the requests of a failing version are.
@@ -76,7 +83,7 @@ pub struct Episode {
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum Stage {
-    /// The stable version gets a few clients first. This share stays.
+    /// The stable version gets some clients: the first few, or as many as it has room for. This share stays.
     Moving(Share),
     /// The stable version has them all.
     Degraded,
@@ -122,35 +129,81 @@ impl Episode {
             tried_at: now,
             tries: relapses,
             reverts: 0,
+            baseline: Baseline::measure(pair.stable, now),
+            throttle: None,
+            reach: Reach::default(),
+            recovered_at: Moment::default(),
         })
     }
 
     /// The episode after a look at the evidence. `None` when it is over.
-    pub(super) fn step(self, pair: Pair<'_>, now: Moment) -> Option<Self> {
-        if self.kept().is_some()
-            && let Some(setback) = pair.setback(&self.fault, self.moved_at, now)
-        {
-            let reverts = self.reverts.saturating_add(1);
-            return Some(Self { reverts, ..self }.enter(Stage::Reverted(setback), now));
+    pub(super) fn step(mut self, pair: Pair<'_>, now: Moment) -> Option<Self> {
+        if let Stage::Reverted(setback) = self.stage {
+            // 0.4.0 stored no throttle.
+            self.throttle
+                .get_or_insert(Throttle::new(setback, self.since));
         }
-        match self.stage {
-            Stage::Moving(staying) => Some(self.moving(staying, pair, now)),
-            Stage::Degraded if self.next_try().is_some_and(|at| now < at) => Some(self),
-            Stage::Degraded => {
-                let tried = Self {
-                    tried_at: now,
-                    ..self
-                };
-                Some(tried.enter(Stage::trying(TRIED[0], 0, false), now))
+        self.baseline = self.baseline.lowered(pair.stable, now);
+        if let Some(setback) = self.setback(pair, now) {
+            return Some(self.stopped(setback, pair, now));
+        }
+        match (self.stage, self.throttle) {
+            (Stage::Moving(_) | Stage::Reverted(_), Some(throttle)) => {
+                Some(self.throttled(throttle, pair, now))
             }
-            Stage::Trying {
-                clients,
+            (Stage::Moving(staying), None) => Some(self.moving(staying, pair, now)),
+            (Stage::Degraded | Stage::Reverted(_), _) => Some(self.degraded(pair, now)),
+            (
+                Stage::Trying {
+                    clients,
+                    answers,
+                    has_writes,
+                },
+                _,
+            ) => Some(self.trying(
+                Reach {
+                    clients,
+                    has_writes,
+                },
                 answers,
-                has_writes,
-            } => Some(self.trying((clients, answers, has_writes), pair, now)),
-            Stage::Returning(clients) => self.returning(clients, pair, now),
-            Stage::Reverted(_) => self.reverted(pair, now),
+                pair,
+                now,
+            )),
+            (Stage::Returning(clients), _) => self.returning(clients, pair, now),
         }
+    }
+
+    /// The share of the version's clients that the stable version serves.
+    #[must_use]
+    pub fn moved_share(&self) -> Share {
+        match self.stage {
+            Stage::Moving(staying) | Stage::Returning(staying) => rest_of(staying),
+            Stage::Degraded | Stage::Trying { .. } => Share::FULL,
+            Stage::Reverted(_) => Share::ZERO,
+        }
+    }
+
+    /// Why the stable version does not serve more of them.
+    #[must_use]
+    pub fn limited_by(&self) -> Option<Setback> {
+        match self.stage {
+            Stage::Reverted(setback) => Some(setback),
+            Stage::Moving(_) => self.throttle.map(|it| it.setback),
+            _ => None,
+        }
+    }
+
+    /// Whether the stable version's own users have suffered again with a larger share.
+    #[must_use]
+    pub fn is_stable_full(&self) -> bool {
+        self.throttle.is_some_and(|it| it.is_full())
+    }
+
+    /// Whether the stable version's latest failures may be due to the move.
+    #[must_use]
+    pub fn may_overload_stable(&self, now: Moment) -> bool {
+        let is_recent = now.since(self.since) < CATCH_UP;
+        matches!(self.limited_by(), Some(Setback::StableHarmed(_))) && is_recent
     }
 
     /// The requests that the version keeps. `None` if it keeps them all.
@@ -177,9 +230,9 @@ impl Episode {
         (self.stage == Stage::Degraded).then(|| self.since.after(wait))
     }
 
-    /// When its newest try began. Earlier requests do not count from then on.
-    pub(super) fn tried_at(&self) -> Option<Moment> {
-        (self.tried_at > self.began).then_some(self.tried_at)
+    /// When its newest try or return began. Earlier requests do not count from then on.
+    pub(super) fn judged_since(&self) -> Option<Moment> {
+        Some(self.tried_at.max(self.recovered_at)).filter(|at| *at > self.began)
     }
 
     /// Whether it is more than a restart of the version.
@@ -192,26 +245,124 @@ impl Episode {
         }
     }
 
-    /// Whether a move has just been taken back for the first time.
+    /// The first setback that is more than a blip, when it has just become known.
     pub(super) fn first_setback(&self, before: &Self) -> Option<Setback> {
-        match self.stage {
-            Stage::Reverted(setback) if before.reverts == 0 => Some(setback),
-            _ => None,
+        self.limited_by()
+            .filter(|_| before.reverts == 0 && self.reverts > 0)
+    }
+
+    /// What speaks against the present move. The stable version's own users come first.
+    fn setback(&self, pair: Pair<'_>, now: Moment) -> Option<Setback> {
+        self.kept()?;
+        if let Some(harm) = self.baseline.harm(pair, self.moved_at, now) {
+            return Some(Setback::StableHarmed(harm));
+        }
+        let setback = pair.setback(&self.fault, self.moved_at, now)?;
+        Some(
+            self.baseline
+                .shared_errors(pair, now)
+                .map_or(setback, Setback::StableHarmed),
+        )
+    }
+
+    fn stopped(mut self, setback: Setback, pair: Pair<'_>, now: Moment) -> Self {
+        let throttle = match self.throttle {
+            Some(throttle) => throttle.stopped(setback, load(pair, now), now),
+            None => Throttle::new(setback, now),
+        };
+        self.reverts = match setback {
+            Setback::StableHarmed(_) => self.reverts.max(throttle.is_full().into()),
+            Setback::Refused(_) | Setback::Slow(_) => self.reverts.saturating_add(1),
+        };
+        self.following(Some(throttle), now)
+    }
+
+    fn throttled(self, throttle: Throttle, pair: Pair<'_>, now: Moment) -> Self {
+        let calm = doubled(self.pace().waits, self.tries).min(OVERDUE);
+        let answers = pair
+            .own
+            .users
+            .since(now.before(OVERDUE).max(self.began))
+            .counts()
+            .answered();
+        if answers >= MIN_ANSWERS && pair.own.has_served_for(calm, pair.limits, now) {
+            return Self {
+                recovered_at: now,
+                ..self
+            }
+            .begin_return(rest_of(self.moved_share()), now);
+        }
+        if matches!(throttle.state, State::Stopped(_)) {
+            return self.resuming(throttle, pair, now);
+        }
+        let moved = pair.moved.since(self.since);
+        let may_hang = moved.arrived() > 0
+            && moved.ended() == 0
+            && now.since(self.since) < HANG_TIMEOUT.saturating_mul(2);
+        match throttle.raised(load(pair, now), now) {
+            raised if raised != self.throttle && !may_hang => self.following(raised, now),
+            _ => self,
         }
     }
 
+    /// Moves again once the stable version has caught up. After a refusal, it may have got another build meanwhile.
+    fn resuming(mut self, mut throttle: Throttle, pair: Pair<'_>, now: Moment) -> Self {
+        let waited = now.since(throttle.changed);
+        self.reverts = self.reverts.max((waited >= CATCH_UP).into());
+        let fault = pair.own.fault.unwrap_or(self.fault);
+        let baseline = match throttle.setback {
+            Setback::StableHarmed(_) => self.baseline.settled(pair, throttle.changed, now),
+            Setback::Refused(_) | Setback::Slow(_) => {
+                let is_due = pair.own.fault.is_some()
+                    && waited >= doubled(REVERTED, self.reverts.saturating_sub(1));
+                is_due.then(|| Baseline::measure(pair.stable, now))
+            }
+        };
+        let Some(baseline) = baseline else {
+            return self;
+        };
+        if baseline != self.baseline {
+            if pair.is_shared(&fault, now) {
+                return self;
+            }
+            throttle = throttle.without_ceiling();
+        }
+        match throttle.resumed(now) {
+            None => self,
+            resumed => Self {
+                fault,
+                baseline,
+                moved_at: now,
+                ..self
+            }
+            .following(resumed, now),
+        }
+    }
+
+    fn degraded(mut self, pair: Pair<'_>, now: Moment) -> Self {
+        self.throttle = self.throttle.and_then(|it| it.raised(load(pair, now), now));
+        if self.next_try().is_some_and(|at| now < at) {
+            return self;
+        }
+        Self {
+            tried_at: now,
+            ..self
+        }
+        .enter(Stage::trying(self.reach.first(), 0), now)
+    }
+
     fn moving(self, staying: Share, pair: Pair<'_>, now: Moment) -> Self {
-        let (moved, waited) = (pair.own.moved.since(self.moved_at), now.since(self.since));
-        let ended = moved.counts().requests;
+        let (moved, waited) = (pair.moved.since(self.moved_at), now.since(self.since));
+        let ended = moved.ended();
         let is_checked = match self.fault.cause {
             Cause::Outage => ended > 0 || waited >= ROUND_TRIP,
-            _ => ended >= ENOUGH_MOVED || ended >= PROOF && waited >= WATCHED,
+            _ => ended >= ENOUGH_MOVED || ended >= MIN_ANSWERS && waited >= WATCHED,
         };
         if is_checked {
             return self.enter(Stage::Degraded, now);
         }
         // Requests that hang there show only at their timeout.
-        let is_pending = moved.arrived() > ended && waited < HANGING.saturating_mul(2);
+        let is_pending = moved.arrived() > ended && waited < HANG_TIMEOUT.saturating_mul(2);
         if waited < ROUND_TRIP || is_pending || ended > 0 && waited < WATCHED {
             return self;
         }
@@ -219,52 +370,38 @@ impl Episode {
         self.enter(fewer.map_or(Stage::Degraded, Stage::Moving), now)
     }
 
-    fn trying(self, tried: (Share, u32, bool), pair: Pair<'_>, now: Moment) -> Self {
-        let (clients, answers, has_writes) = tried;
-        let span = pair.own.users.since(self.tried_at);
-        let (counts, waited) = (span.counts(), now.since(self.since));
-        let is_slow = self.fault.symptom() == Symptom::Slowness && counts.slow >= 2;
-        let testers = pair.own.probes.since(self.tried_at).counts().requests;
-        let is_pending =
-            span.since(self.since).arrived() > 0 && span.arrived() > counts.requests + testers;
-        // One error may be the background, unless it is all that a version gives after an outage.
-        let is_out = self.fault.cause == Cause::Outage && counts.answered() == 0;
-        if counts.errors().hits >= 2 || counts.errors().hits == 1 && is_out || is_slow {
-            self.failed(now)
-        } else if counts.answered() >= PROOF {
-            let first = RETURNED.into_iter().find(|step| *step >= clients);
-            self.enter(Stage::Returning(first.unwrap_or(Share::FULL)), now)
-        } else if counts.requests > answers.into() {
-            let answers = u32::try_from(counts.requests).unwrap_or(u32::MAX);
-            self.enter(Stage::trying(clients, answers, has_writes), now)
-        } else if is_pending {
-            let mut buckets = span.buckets.iter().rev();
-            let sent = buckets.next().map_or(now, |bucket| bucket.at);
-            match now.since(sent) >= HANGING {
-                true => self.failed(now),
-                false => self,
-            }
-        } else if waited < ROUND_TRIP {
-            self
-        } else if let Some(more) = TRIED.into_iter().find(|share| *share > clients) {
-            self.enter(Stage::trying(more, answers, has_writes), now)
-        } else if !has_writes {
-            self.enter(Stage::trying(TRIED[0], answers, true), now)
-        } else if waited >= HANGING && pair.own.moved.since(self.since).counts().requests > 0 {
-            // The quota was used, and the report of those requests is lost.
-            let renewed = Self {
+    fn trying(self, reach: Reach, ended: u32, pair: Pair<'_>, now: Moment) -> Self {
+        let current = Try {
+            reach,
+            needed: self.reach,
+            ended,
+            began: self.tried_at,
+            changed: self.since,
+        };
+        match current.progress(&self.fault, pair, now) {
+            Progress::Pending => self,
+            Progress::Renewed(reach, ended) => self.enter(Stage::trying(reach, ended), now),
+            Progress::Lost => Self {
                 tried_at: now,
                 ..self
-            };
-            renewed.enter(Stage::trying(clients, 0, has_writes), now)
-        } else {
-            // Silence is not recovery.
-            self
+            }
+            .enter(Stage::trying(reach, 0), now),
+            Progress::Passed => self.begin_return(reach.clients, now),
+            Progress::Failed => Self { reach, ..self }.failed(now),
         }
     }
 
+    /// Returns at least the clients that the version already has.
+    fn begin_return(self, clients: Share, now: Moment) -> Self {
+        let first = RETURNED.into_iter().find(|step| *step >= clients);
+        self.enter(Stage::Returning(first.unwrap_or(Share::FULL)), now)
+    }
+
     fn returning(self, clients: Share, pair: Pair<'_>, now: Moment) -> Option<Self> {
-        let span = pair.own.users.since(self.tried_at);
+        let span = pair
+            .own
+            .users
+            .since(self.judged_since().unwrap_or(self.began));
         let is_back = |symptom: Symptom| {
             let bar = pair.own.background.bar(symptom, pair.limits);
             symptom.of(&span.counts()).hits >= 2 && span.exceeds(|it| symptom.of(it), bar, RELAPSE)
@@ -285,28 +422,19 @@ impl Episode {
         Some(self.enter(Stage::Returning(next), now))
     }
 
-    /// Waits for the fault to end, and now and then asks the stable version again, which may have had a fault of its own.
-    fn reverted(self, pair: Pair<'_>, now: Moment) -> Option<Self> {
-        let waited = now.since(self.since);
-        let Some(fault) = pair.own.fault else {
-            let is_over = waited >= REVERTED[0] && pair.own.health().failing().is_none();
-            return (!is_over).then_some(self);
-        };
-        if waited < doubled(REVERTED, self.reverts.saturating_sub(1)) || pair.is_shared(&fault, now)
-        {
-            return Some(self);
-        }
-        let moved = Self {
-            fault,
-            moved_at: now,
-            ..self
-        };
-        Some(moved.enter(Stage::Moving(STAYING[0]), now))
-    }
-
     fn failed(self, now: Moment) -> Self {
         let tries = self.tries.saturating_add(1);
-        Self { tries, ..self }.enter(Stage::Degraded, now)
+        Self { tries, ..self }.following(self.throttle, now)
+    }
+
+    /// Moves as much as the throttle allows.
+    fn following(self, throttle: Option<Throttle>, now: Moment) -> Self {
+        let stage = match throttle.map(|it| (it.state, it.setback)) {
+            None | Some((State::Moving(Share::FULL), _)) => Stage::Degraded,
+            Some((State::Moving(share), _)) => Stage::Moving(rest_of(share)),
+            Some((State::Stopped(_), setback)) => Stage::Reverted(setback),
+        };
+        Self { throttle, ..self }.enter(stage, now)
     }
 
     const fn enter(self, stage: Stage, now: Moment) -> Self {
@@ -331,12 +459,27 @@ impl Episode {
 }
 
 impl Stage {
-    const fn trying(clients: Share, answers: u32, has_writes: bool) -> Self {
+    const fn trying(
+        Reach {
+            clients,
+            has_writes,
+        }: Reach,
+        answers: u32,
+    ) -> Self {
         Self::Trying {
             clients,
             answers,
             has_writes,
         }
+    }
+}
+
+fn load(pair: Pair<'_>, now: Moment) -> Load {
+    let [all, moved] =
+        [&pair.stable.users, pair.moved].map(|it| it.since(now.before(LOAD_WINDOW)).arrived());
+    Load {
+        other_requests: all.saturating_sub(moved),
+        is_split: pair.is_split,
     }
 }
 

@@ -5,14 +5,15 @@ use std::mem::discriminant;
 use ombre_plan::outcomes::{Flow, SampledRequest};
 
 use super::Health;
-use super::background::{Background, Symptom};
+use super::background::{Background, Symptom, TOLERATED};
+use super::cancellations::Cancellations;
 use super::counts::Counts;
 use super::fault::{Cause, Fault, Rules, sustained_third};
 use super::window::{Span, Window, evidence};
 use crate::duration::{Millis, Moment};
 use crate::finding::Count;
 use crate::samples::Sample;
-use crate::settings::Settings;
+use crate::settings::{RatioLimits, Settings};
 use crate::wilson;
 
 /// A version without a request for this long is unknown.
@@ -20,8 +21,9 @@ const RECENT: Millis = Millis::from_secs(60);
 const KEPT: Millis = Millis::from_secs(330);
 /// A failure that is over within this time was a restart.
 pub(super) const RESTART: Millis = Millis::from_secs(10);
-/// No higher ratio of failures counts as a version's background.
-const TOLERATED: f64 = 0.1;
+/// A request of this length that begins in a version's first half minute shows that it serves long polls.
+const LONG_POLL: Millis = Millis::from_secs(5);
+const FIRST_REQUESTS: Millis = Millis::from_secs(30);
 /// Requests join the background at this age, when the beginning of a fault among them has shown.
 const SETTLED: Millis = Millis::from_secs(15);
 /// Nothing is learned while one of these spans has this much evidence of a fault.
@@ -38,6 +40,10 @@ pub struct Monitor {
     pub(super) probes: Window,
     /// Its requests that the stable version has served.
     pub(super) moved: Window,
+    /// Those that the candidate of a release has served in its place.
+    pub(super) moved_to_candidate: Window,
+    /// When its first request began, if it had no background then.
+    first_request: Option<Moment>,
     pub(super) background: Background,
     learned_until: Moment,
     /// Earlier requests say nothing about its health.
@@ -72,13 +78,22 @@ impl Monitor {
         self.health
     }
 
+    /// The fault, if it has become slower than the policy allows.
+    #[must_use]
+    pub fn slowdown(&self) -> Option<Fault> {
+        self.fault.filter(|it| it.cause == Cause::Slowness)
+    }
+
     /// Its requests after `begin`, up to `end`.
     #[must_use]
     pub fn figures(&self, begin: Moment, end: Moment) -> Figures {
         let (own, _) = self.users.since(begin).split(end);
         Figures {
             requests: own.arrived(),
-            moved: self.moved.since(begin).split(end).0.arrived(),
+            moved: [&self.moved, &self.moved_to_candidate]
+                .iter()
+                .map(|it| it.since(begin).split(end).0.arrived())
+                .sum(),
             errors: own.counts().errors(),
             p95_ms: own.latency().quantile(0.95),
         }
@@ -106,6 +121,7 @@ impl Monitor {
     pub fn judge_from(&mut self, moment: Moment) {
         if moment > self.judged_since {
             (self.judged_since, self.since) = (moment, moment);
+            self.users.cancellations = Cancellations::default();
             (self.health, self.fault, self.is_lasting) = (Health::Unknown, None, false);
         }
     }
@@ -126,14 +142,37 @@ impl Monitor {
                 sample.is_probe == is_probe && shortest_us(*sample) <= longest_us
             })
         };
-        self.users.add(flow.requests, samples(false), now);
-        self.probes.add(0, samples(true), now);
+        self.users
+            .add(flow.requests, samples(false), self.usual_us(), now);
+        self.probes.add(0, samples(true), self.usual_us(), now);
+        self.learn_long_polls(samples(false), now);
+    }
+
+    /// Adds its requests that another version has served.
+    pub(super) fn observe_moved(&mut self, flow: &Flow, is_at_candidate: bool, now: Moment) {
+        let usual_us = self.usual_us();
+        let window = if is_at_candidate {
+            &mut self.moved_to_candidate
+        } else {
+            &mut self.moved
+        };
+        window.add(
+            flow.requests,
+            flow.samples.iter().copied().filter(|it| !it.is_probe),
+            usual_us,
+            now,
+        );
     }
 
     /// Judges its requests. A new stable build is held to the limit alone, because its background may be its fault.
     pub(super) fn assess(&mut self, settings: &Settings, is_new: bool, now: Moment) {
         let third = sustained_third(settings, &settings.sustained.unwrap_or_default());
-        for window in [&mut self.users, &mut self.probes, &mut self.moved] {
+        for window in [
+            &mut self.users,
+            &mut self.probes,
+            &mut self.moved,
+            &mut self.moved_to_candidate,
+        ] {
             window.age(KEPT.max(third.saturating_mul(3)), now);
         }
         let users = self.users.since(self.judged_since);
@@ -156,13 +195,24 @@ impl Monitor {
         (self.since, self.is_lasting) = (since, is_lasting);
     }
 
-    /// Whether it has served for so long, and its errors do not hint at a fault that `sustained` has yet to confirm.
-    pub(super) fn has_served_for(&self, time: Millis, settings: &Settings, now: Moment) -> bool {
-        let errors = self.users.since(now.before(time)).counts().errors();
-        let bar = self.background.bar(Symptom::Errors, &settings.limits);
+    /// Whether it has served for so long, and nothing hints at a fault that `sustained` has yet to confirm.
+    pub(super) fn has_served_for(&self, time: Millis, limits: &RatioLimits, now: Moment) -> bool {
+        let counts = self.users.since(now.before(time)).counts();
+        let is_usual = |symptom: Symptom| {
+            evidence(symptom.of(&counts), self.background.bar(symptom, limits)) < HINT
+        };
         self.health == Health::Serving
+            && self.fault.is_none()
             && now.since(self.since) >= time
-            && evidence(errors, bar) < HINT
+            && Symptom::ALL.into_iter().all(is_usual)
+    }
+
+    /// Whether it has failed so recently that `sustained` may yet fire.
+    pub(super) fn may_trigger_soon(&self, settings: &Settings, now: Moment) -> bool {
+        let span = settings
+            .sustained
+            .map(|it| sustained_third(settings, &it).saturating_mul(4));
+        self.fault.is_none() && span.is_some_and(|span| now.since(self.since) < span)
     }
 
     /// Adds its settled requests to its background, unless something may be wrong with them.
@@ -198,6 +248,34 @@ impl Monitor {
                 self.background.learn(bucket, outlier);
             }
         }
+    }
+
+    /// The first background has only the requests that ended quickly. Long polls end later, and would look like a fault.
+    fn learn_long_polls(&mut self, samples: impl Iterator<Item = SampledRequest>, now: Moment) {
+        if !self.background.is_known() {
+            self.first_request.get_or_insert(now);
+        }
+        let Some(first) = self.first_request else {
+            return;
+        };
+        let min_us = now
+            .since(first.after(FIRST_REQUESTS))
+            .max(LONG_POLL)
+            .get()
+            .saturating_mul(1000);
+        for sample in samples.filter(|it| shortest_us(*it) >= min_us && !it.ending.is_failure()) {
+            // A version that answers nothing hangs.
+            if self.users.since(now.before(LONG_POLL)).counts().answered() > 0
+                && let Some(latency) = sample.latency()
+                && let Some(one) = Counts::of(sample.ending, latency)
+            {
+                self.background.learn_long_poll(&one, latency);
+            }
+        }
+    }
+
+    fn usual_us(&self) -> u64 {
+        self.background.longest_latency().get().saturating_mul(1000)
     }
 
     fn triggered(&self, users: Span<'_>, settings: &Settings, now: Moment) -> Option<Fault> {

@@ -6,6 +6,7 @@ use super::background::Symptom;
 use super::counts::Counts;
 use super::fault::Fault;
 use super::monitor::Monitor;
+use super::window::Window;
 use crate::duration::{Millis, Moment};
 use crate::finding::Count;
 use crate::settings::RatioLimits;
@@ -13,10 +14,8 @@ use crate::wilson;
 
 /// The evidence that takes a move back, in nats. Two refused requests reach it where the fault is small.
 const NO_BETTER: f64 = 6.0;
-/// The moved requests of this span are judged, and the stable version's own of this span before the move.
+/// The moved requests of this span are judged.
 const JUDGED: Millis = Millis::from_secs(60);
-/// A fault of the stable version that begins later is not put down to the move.
-const ATTRIBUTED: Millis = Millis::from_secs(120);
 /// A move may fail one request to speed up this many.
 const SLOW_PER_ERROR: f64 = 20.0;
 
@@ -37,20 +36,30 @@ pub enum Setback {
 #[derive(Clone, Copy)]
 pub(super) struct Pair<'m> {
     pub(super) own: &'m Monitor,
+    /// The stable slot, or the candidate once that has most of its users.
     pub(super) stable: &'m Monitor,
+    /// The failing version's requests there.
+    pub(super) moved: &'m Window,
+    /// Whether both slots have users.
+    pub(super) is_split: bool,
     pub(super) limits: &'m RatioLimits,
 }
 
 impl Pair<'_> {
-    /// Whether the stable version is failing, or has half of this fault too.
+    /// Whether the stable version has half of this fault too, so that the version's users would not clearly gain.
     pub(super) fn is_shared(self, fault: &Fault, now: Moment) -> bool {
         let stable = self.stable.users.since(now.before(fault.span)).counts();
         let shared = fault.symptom().of(&stable);
-        self.stable.health().failing().is_some()
+        let fails_as_much = |errors: Count| {
+            fault.symptom() == Symptom::Slowness
+                || wilson::upper(errors.hits, errors.trials) >= fault.ratio() / 2.0
+        };
+        self.stable.health().failing().is_some_and(fails_as_much)
             || shared.hits > 0 && shared.ratio() >= fault.ratio() / 2.0
     }
 
-    /// What speaks against the move that began at `moved_at`.
+    /// How the requests that were moved since `moved_at` are no better off. What a candidate does to them counts against its
+    /// build instead.
     pub(super) fn setback(self, fault: &Fault, moved_at: Moment, now: Moment) -> Option<Setback> {
         let moved = self.own.moved.since(moved_at.max(now.before(JUDGED)));
         let lost = |counts: &Counts| {
@@ -65,24 +74,9 @@ impl Pair<'_> {
         if moved.exceeds(lost, allowed.max(self.limits.errors), NO_BETTER) {
             return Some(Setback::Refused(lost(&moved.counts())));
         }
-        if fault.symptom() == Symptom::Slowness && moved.exceeds(Counts::slowness, half, NO_BETTER)
-        {
-            return Some(Setback::Slow(moved.counts().slowness()));
-        }
-        let harm = Symptom::ALL
-            .into_iter()
-            .find_map(|it| self.harm_to_stable(it, moved_at));
-        harm.filter(|_| now.since(moved_at) < ATTRIBUTED)
-            .map(Setback::StableHarmed)
-    }
-
-    fn harm_to_stable(self, symptom: Symptom, moved_at: Moment) -> Option<Count> {
-        let own = self.stable.users.since(moved_at.before(JUDGED));
-        let (before, after) = own.split(moved_at);
-        let [was, is] = [before, after].map(|span| symptom.of(&span.counts()));
-        let bar = self.stable.background.bar(symptom, self.limits);
-        let is_worse = wilson::contrast((is.hits, is.trials), (was.hits, was.trials)) >= NO_BETTER
-            && after.exceeds(|it| symptom.of(it), bar, NO_BETTER);
-        is_worse.then_some(is)
+        let usually_slow = self.own.background.bar(Symptom::Slowness, self.limits);
+        let is_slow = fault.symptom() == Symptom::Slowness
+            && moved.exceeds(Counts::slowness, half.max(usually_slow), NO_BETTER);
+        is_slow.then(|| Setback::Slow(moved.counts().slowness()))
     }
 }

@@ -26,6 +26,9 @@ pub struct VersionRecord {
     episode: Option<Episode>,
     /// Whether an alert has said that it fails, and none that it has recovered.
     is_alerted: bool,
+    /// Whether that alert has said that it keeps its requests, which a failover makes untrue.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    is_alerted_unmoved: bool,
     /// When it last recovered, and how many relapses there were in a row before that.
     recovered: (Moment, u32),
     /// The episodes that are over, oldest first.
@@ -57,8 +60,12 @@ pub enum Notice {
     Degraded(Fault),
     /// The move was taken back.
     Reverted(Setback),
-    /// It serves again after one of those three.
+    /// It serves again after an alert.
     Recovered,
+    /// It keeps failing, and the stable version has room for only a part of its requests.
+    StableFull(Fault),
+    /// It has become slower than the policy allows, and keeps its requests.
+    Slow(Fault),
 }
 
 impl VersionRecord {
@@ -88,8 +95,12 @@ impl VersionRecord {
         self.episode = pair.and_then(|pair| before.step(pair, now));
         if let Some(episode) = &self.episode {
             let setback = episode.first_setback(&before)?;
-            self.is_alerted = true;
-            return Some(Notice::Reverted(setback));
+            (self.is_alerted, self.is_alerted_unmoved) = (true, false);
+            return Some(if episode.is_stable_full() {
+                Notice::StableFull(episode.fault)
+            } else {
+                Notice::Reverted(setback)
+            });
         }
         self.periods.push(Period {
             began: before.began,
@@ -110,10 +121,10 @@ impl VersionRecord {
         now: Moment,
     ) -> Option<Notice> {
         let (recovered_at, relapses) = self.recovered;
-        if self.is_alerted {
+        if self.is_alerted && !(self.is_alerted_unmoved && self.episode.is_some()) {
             let calm = RECOVERED[0].doubled(relapses as usize).min(RECOVERED[1]);
             let has_recovered =
-                self.episode.is_none() && monitor.has_served_for(calm, settings, now);
+                self.episode.is_none() && monitor.has_served_for(calm, &settings.limits, now);
             if has_recovered {
                 (self.is_alerted, self.recovered) = (false, (now, relapses));
             }
@@ -128,7 +139,8 @@ impl VersionRecord {
                 .health()
                 .failing()
                 .filter(|_| monitor.is_lasting)
-                .map(Notice::Failing),
+                .map(Notice::Failing)
+                .or_else(|| monitor.slowdown().map(Notice::Slow)),
         }?;
         let is_relapse = now.since(recovered_at) < RELAPSE;
         self.recovered.1 = if is_relapse {
@@ -136,7 +148,7 @@ impl VersionRecord {
         } else {
             0
         };
-        self.is_alerted = true;
+        (self.is_alerted, self.is_alerted_unmoved) = (true, self.episode.is_none());
         Some(notice)
     }
 }

@@ -8,8 +8,14 @@ use super::episode::Episode;
 use super::monitor::Monitor;
 use super::moves::Pair;
 use super::record::{Notice, VersionRecord};
-use crate::duration::Moment;
+use super::tries::ROUND_TRIP;
+use crate::duration::{Millis, Moment};
 use crate::settings::Settings;
+
+/// A slot has users if it had a request in this time.
+const SPLIT_WINDOW: Millis = Millis::from_secs(10);
+/// With this many times the requests of the stable slot, a candidate has more than the half at which it is compared.
+const MAJORITY: u64 = 3;
 
 /// What a policy says about the health of a service.
 #[derive(Debug, Clone, PartialEq)]
@@ -19,6 +25,8 @@ pub struct HealthSpec {
     pub settings: Settings,
     /// The stable slot, or else the default version.
     pub stable: String,
+    /// The other slot, during a release.
+    pub candidate: Option<String>,
     /// In the order of the policy.
     pub versions: Vec<VersionSpec>,
 }
@@ -63,6 +71,7 @@ impl HealthSpec {
         Self {
             settings,
             stable,
+            candidate: None,
             versions,
         }
     }
@@ -150,10 +159,9 @@ impl ServiceHealth {
                 continue;
             };
             // Moved requests are part of the stable version's traffic, and never of its health.
-            served.users.add(flow.requests, [].into_iter(), now);
+            served.users.add(flow.requests, [].into_iter(), 0, now);
             if let Some(failing) = self.monitors.get_mut(from) {
-                let users = flow.samples.iter().copied().filter(|it| !it.is_probe);
-                failing.moved.add(flow.requests, users, now);
+                failing.observe_moved(flow, flow.version != self.spec.stable, now);
             }
         }
         for version in &self.spec.versions {
@@ -174,22 +182,26 @@ impl ServiceHealth {
     ) -> Option<(VersionRecord, Vec<Notice>)> {
         let (spec, settings) = (self.spec.version(version)?, &self.spec.settings);
         let own = self.monitors.get_mut(version)?;
-        match stored.episode().map(Episode::tried_at) {
+        match stored.episode().map(Episode::judged_since) {
             None => own.learn(settings, now),
-            Some(Some(tried_at)) => own.judge_from(tried_at),
+            Some(Some(since)) => own.judge_from(since),
             Some(None) => {}
         }
         let own = self.monitors.get(version)?;
-        let pair = self.monitors.get(&self.spec.stable).map(|stable| Pair {
-            own,
-            stable,
-            limits: &settings.limits,
-        });
         let is_guarded = spec.is_guarded && oversight == Oversight::Own;
+        let pair = is_guarded.then(|| self.pair(own, now)).flatten();
+        // An alert that the guard is about to make untrue waits for it.
+        let may_move_soon =
+            is_guarded && stored.episode().is_none() && own.may_trigger_soon(settings, now);
         let mut record = stored.clone();
         let notices = [
-            record.guard(pair.filter(|_| is_guarded), now),
-            record.alert(own, settings, oversight != Oversight::Other, now),
+            record.guard(pair, now),
+            record.alert(
+                own,
+                settings,
+                oversight != Oversight::Other && !may_move_soon,
+                now,
+            ),
         ];
         // Only a guard needs its background right after a restart.
         let is_due = spec.is_guarded && own.background.supersedes(&stored.background);
@@ -198,5 +210,32 @@ impl ServiceHealth {
         }
         record.background.clone_from(&own.background);
         Some((record, notices.into_iter().flatten().collect()))
+    }
+
+    /// Pairs a version with the slot that has most of the stable version's users, and so of the moved requests.
+    fn pair<'m>(&'m self, own: &'m Monitor, now: Moment) -> Option<Pair<'m>> {
+        let stable = self.monitors.get(&self.spec.stable)?;
+        let mut pair = Pair {
+            own,
+            stable,
+            moved: &own.moved,
+            is_split: false,
+            limits: &self.spec.settings.limits,
+        };
+        if let Some(candidate) = self
+            .spec
+            .candidate
+            .as_ref()
+            .and_then(|it| self.monitors.get(it))
+        {
+            let requests =
+                |window| [stable, candidate].map(|it| it.users.since(now.before(window)).arrived());
+            pair.is_split = !requests(SPLIT_WINDOW).contains(&0);
+            let [of_stable, of_candidate] = requests(ROUND_TRIP);
+            if of_candidate / MAJORITY > of_stable {
+                (pair.stable, pair.moved) = (candidate, &own.moved_to_candidate);
+            }
+        }
+        Some(pair)
     }
 }

@@ -5,6 +5,7 @@ use std::cmp::Reverse;
 
 use ombre_plan::outcomes::{Latency, SampledRequest};
 
+use super::cancellations::Cancellations;
 use super::counts::Counts;
 use crate::duration::{Millis, Moment};
 use crate::finding::Count;
@@ -28,6 +29,7 @@ pub(super) struct Window {
     buckets: Vec<Bucket>,
     /// The last two clients that had a success, newest first.
     successes: [Option<(u32, Moment)>; 2],
+    pub(super) cancellations: Cancellations,
 }
 
 #[derive(Debug, Clone, Default)]
@@ -36,6 +38,8 @@ pub(super) struct Bucket {
     pub(super) at: Moment,
     /// All requests that began, sampled or not.
     arrived: u64,
+    /// The sampled ones that their clients cancelled. They are not in `counts`.
+    cancelled: u64,
     counts: Counts,
     /// The part of `counts` that the most harmed clients have, the worst first.
     clients: Vec<(u32, Counts)>,
@@ -50,11 +54,12 @@ pub(super) struct Span<'w> {
 }
 
 impl Window {
-    /// Adds the requests that began, and the sampled ones that ended.
+    /// Adds the requests that began, and the sampled ones that ended. `usual_us` is how long such a request may take.
     pub(super) fn add(
         &mut self,
         arrived: u64,
         samples: impl Iterator<Item = SampledRequest>,
+        usual_us: u64,
         now: Moment,
     ) {
         let mut bucket = Bucket {
@@ -67,6 +72,10 @@ impl Window {
             let Some(latency) = sample.latency() else {
                 continue;
             };
+            if self.cancellations.excuse(sample.ending, latency, usual_us) {
+                bucket.cancelled += 1;
+                continue;
+            }
             let Some(one) = Counts::of(sample.ending, latency) else {
                 continue;
             };
@@ -118,7 +127,7 @@ impl Window {
     fn push(&mut self, bucket: Bucket) {
         let second = |bucket: &Bucket| bucket.at.unix_millis() / 1000;
         match self.buckets.last_mut() {
-            _ if bucket.arrived == 0 && bucket.counts.requests == 0 => {}
+            _ if bucket.arrived == 0 && bucket.cancelled == 0 && bucket.counts.requests == 0 => {}
             Some(last) if second(last) >= second(&bucket) => last.merge(&bucket),
             _ => self.buckets.push(bucket),
         }
@@ -161,6 +170,7 @@ impl Bucket {
         self.arrived = self.arrived.saturating_add(other.arrived);
         self.counts = self.counts.plus(&other.counts);
         self.latency.merge(&other.latency);
+        self.cancelled += other.cancelled;
         self.clients.extend(&other.clients);
         self.rank_clients();
     }
@@ -205,6 +215,14 @@ impl<'w> Span<'w> {
     pub(super) fn arrived(self) -> u64 {
         let buckets = self.buckets.iter();
         buckets.fold(0, |sum, bucket| sum.saturating_add(bucket.arrived))
+    }
+
+    /// The sampled requests that have ended, in whichever way.
+    pub(super) fn ended(self) -> u64 {
+        self.buckets
+            .iter()
+            .map(|it| it.counts.requests + it.cancelled)
+            .sum()
     }
 
     pub(super) fn latency(self) -> Histogram {
@@ -266,7 +284,7 @@ pub(super) fn evidence(count: Count, bar: f64) -> f64 {
     wilson::evidence((count.hits, count.trials), bar.clamp(1e-6, 1.0))
 }
 
-fn bin(latency: Latency) -> Bin {
+pub(super) fn bin(latency: Latency) -> Bin {
     let range = Latency::range_of(latency.bin());
     Bin {
         lower: range.start,

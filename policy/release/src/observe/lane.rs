@@ -4,6 +4,8 @@
 //! successes always count. A symptom counts only against the candidate, and only if the stable build shows that the same
 //! lane works without it. What remains joins the release's other evidence, so every check applies to it. The stable
 //! build's symptoms never count, because they would excuse the candidate's faults outside the lane.
+//!
+//! The requests that a failover has moved from one version are a lane too: they were meant for another API.
 
 mod symptom;
 
@@ -14,8 +16,10 @@ use ombre_plan::share::Share;
 
 use crate::duration::{Millis, Moment};
 use crate::finding::Count;
-use crate::samples::{Outcomes, Row};
+use crate::health::is_far_above;
+use crate::samples::{Ending, Outcomes, Row};
 use crate::tick::{Side, Sides};
+use crate::verdict::COMPARABLE;
 use crate::wilson;
 use symptom::LaneSymptom;
 
@@ -25,6 +29,8 @@ const MIN_EVIDENCE: f64 = 7.0;
 const COMPARISON_TIMEOUT: Millis = Millis::from_secs(60);
 /// A symptom of the stable build casts doubt on the lane for as long as the default deadline of a release.
 const DOUBT_TIMEOUT: Millis = Millis::from_secs(300);
+/// Where the stable build has had no moved request, it is assumed to fail no more than this ratio of them.
+const UNKNOWN_BACKGROUND: f64 = 0.2;
 /// Bounds the memory. Further endpoints are compared as one.
 const MAX_ENDPOINTS: usize = 256;
 
@@ -45,11 +51,16 @@ pub struct LaneFacts {
     pub is_healthy: bool,
     /// Whether lanes are most of the service's traffic, so that latencies cannot be compared without them.
     pub is_most_traffic: bool,
+    /// Whether a failover has moved its requests. Only the build stands between them and a success, so their symptoms
+    /// count even while the stable build has none of them.
+    is_moved: bool,
 }
 
 #[derive(Clone, Debug, Default)]
 struct EndpointHistory {
-    has_stable_requests: bool,
+    /// The stable build's requests during the whole release, and those with each symptom.
+    stable_requests: u64,
+    stable_hits: BTreeMap<LaneSymptom, u64>,
     comparisons: BTreeMap<LaneSymptom, Comparison>,
 }
 
@@ -58,6 +69,15 @@ struct EndpointHistory {
 struct Comparison {
     counts: Sides<Count>,
     last_seen: Moment,
+}
+
+impl LaneFacts {
+    /// Those of the requests that a failover has moved.
+    pub const MOVED: Self = Self {
+        is_healthy: false,
+        is_most_traffic: false,
+        is_moved: true,
+    };
 }
 
 impl LaneFilter {
@@ -128,13 +148,20 @@ impl LaneFilter {
                 comparison.last_seen = now;
                 if side == Side::Stable {
                     self.stable_symptoms.insert(symptom, now);
+                    *self
+                        .endpoint_mut(row)
+                        .stable_hits
+                        .entry(symptom)
+                        .or_default() += hits;
                 }
             }
         }
         // In a second pass, so that a new comparison has all requests of its first tick.
         for (side, row) in rows() {
             let endpoint = self.endpoint_mut(row);
-            endpoint.has_stable_requests |= side == Side::Stable;
+            if side == Side::Stable {
+                endpoint.stable_requests += row.count(|_| true);
+            }
             for comparison in endpoint.comparisons.values_mut() {
                 comparison.counts[side] = comparison.counts[side] + (0, row.count(|_| true)).into();
             }
@@ -146,9 +173,12 @@ impl LaneFilter {
             .get(self.endpoint_name(row))
             .is_some_and(|endpoint| {
                 let is_lane_cleared = facts.is_healthy
-                    && endpoint.has_stable_requests
+                    && endpoint.stable_requests > 0
                     && !self.stable_symptoms.contains_key(&symptom);
                 is_lane_cleared
+                    || facts.is_moved
+                        && self.share >= COMPARABLE
+                        && endpoint.is_new_without_stable(symptom)
                     || endpoint
                         .comparisons
                         .get(&symptom)
@@ -168,6 +198,24 @@ impl LaneFilter {
         let name = label.map_or("", |label| label.endpoint.name());
         let has_room = self.endpoints.len() < MAX_ENDPOINTS || self.endpoints.contains_key(name);
         if has_room { name } else { "" }
+    }
+}
+
+impl EndpointHistory {
+    /// Whether the candidate has a symptom far more often than the stable build had, which has not shown it since.
+    fn is_new_without_stable(&self, symptom: LaneSymptom) -> bool {
+        let earlier = Count::from((
+            self.stable_hits.get(&symptom).copied().unwrap_or(0),
+            self.stable_requests,
+        ));
+        let usual = match symptom {
+            _ if earlier.trials > 0 => 2.0 * earlier.ratio(),
+            LaneSymptom::Failed | LaneSymptom::Ended(Ending::NotFound) => UNKNOWN_BACKGROUND,
+            _ => return false,
+        };
+        self.comparisons.get(&symptom).is_some_and(|it| {
+            it.counts.stable.hits == 0 && is_far_above(it.counts.candidate, usual)
+        })
     }
 }
 

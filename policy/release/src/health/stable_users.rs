@@ -1,0 +1,222 @@
+//! Whether the stable version's own users suffer from a failover.
+//!
+//! They suffer if their errors, 429s or slow requests exceed both their [`Baseline`] and the version's bar, or if a queue
+//! keeps growing towards the latency limit. Slower responses that stay within the limit are no harm.
+
+use serde::{Deserialize, Serialize};
+
+use super::background::Symptom;
+use super::counts::Counts;
+use super::monitor::Monitor;
+use super::moves::Pair;
+use super::window::{Span, evidence};
+use crate::detect::queue;
+use crate::duration::{Millis, Moment};
+use crate::finding::Count;
+use crate::wilson;
+
+/// The evidence of harm, in nats. It is low, because a mistake costs the moved users only a few seconds.
+const MIN_EVIDENCE: f64 = 6.0;
+/// With less evidence than this, the harm is over.
+const CALM_EVIDENCE: f64 = 1.0;
+/// A severe harm shows in the shortest of these windows, and a mild one only in the longest.
+const WINDOWS: [Millis; 4] = [NEWEST, RECENT, BASELINE_WINDOW, Millis::from_secs(300)];
+const NEWEST: Millis = Millis::new(1800);
+const RECENT: Millis = Millis::from_secs(10);
+const BASELINE_WINDOW: Millis = Millis::from_secs(60);
+/// A baseline is only a sample, so the same fault may measure this much higher later.
+const TOLERANCE: f64 = 1.25;
+/// The moved requests show a full version by themselves if this many more of them time out or get 429.
+const MAX_UNSERVED: f64 = 0.1;
+/// Enough requests for a quartile, and for [`MIN_EVIDENCE`] that all of them are delayed.
+const MIN_REQUESTS: u64 = 5;
+/// A queue is harmful if it would reach the limit with this many more rises. Lowering the share takes two.
+const LOOKAHEAD: f64 = 4.0;
+/// A request is delayed if it exceeds this quantile of its version's usual latency by an eighth of the limit.
+const USUAL_QUANTILE: f64 = 0.75;
+/// Errors that outlast the move by this time are the stable version's own. It covers a restart.
+const ERROR_TIMEOUT: Millis = Millis::from_secs(8);
+/// The same for delays. A nearly full version needs this long to drain a queue of ten seconds.
+const DRAIN_TIMEOUT: Millis = Millis::from_secs(60);
+
+/// How the stable version's own users fare while nothing is moved.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Baseline {
+    losses: Count,
+    slow: Count,
+}
+
+/// A kind of harm, and the ratio of it that is not due to the move.
+struct Limit {
+    measure: fn(&Counts) -> Count,
+    ratio: f64,
+    earlier: Count,
+}
+
+impl Baseline {
+    /// Measures it before a move. A fault that has only just begun is part of it.
+    pub(super) fn measure(stable: &Monitor, now: Moment) -> Self {
+        let [recent, minute] =
+            [RECENT, BASELINE_WINDOW].map(|it| Self::of(stable.users.since(now.before(it))));
+        if differ(recent.losses, minute.losses) || differ(recent.slow, minute.slow) {
+            recent
+        } else {
+            minute
+        }
+    }
+
+    /// Drops a fault that has ended, so that it hides no later harm.
+    pub(super) fn lowered(self, stable: &Monitor, now: Moment) -> Self {
+        let recent = Self::of(stable.users.since(now.before(RECENT)));
+        let lower = |known: Count, new: Count| {
+            if new.ratio() < known.ratio() / 4.0 && differ(known, new) {
+                new
+            } else {
+                known
+            }
+        };
+        Self {
+            losses: lower(self.losses, recent.losses),
+            slow: lower(self.slow, recent.slow),
+        }
+    }
+
+    /// The requests that show harm since a move.
+    pub(super) fn harm(self, pair: Pair<'_>, moved_at: Moment, now: Moment) -> Option<Count> {
+        let usual = pair.own.background.counts().unserved().ratio();
+        let found = WINDOWS.into_iter().find_map(|window| {
+            let begin = moved_at.max(now.before(window));
+            let (own, moved) = (pair.stable.users.since(begin), pair.moved.since(begin));
+            let exceeded = self
+                .limits(pair)
+                .into_iter()
+                .find(|it| it.is_exceeded(own, MIN_EVIDENCE));
+            // A quiet stable version has too few requests of its own to show that it is full.
+            let is_full =
+                || moved.exceeds(Counts::unserved, 2.0 * usual + MAX_UNSERVED, MIN_EVIDENCE);
+            exceeded
+                .map(|it| (it.measure)(&own.counts()))
+                .or_else(|| is_full().then(|| moved.counts().unserved()))
+        });
+        found.or_else(|| growing_queue(pair, now))
+    }
+
+    /// The newest requests of its own users, if they hint at the same errors that moved requests get.
+    pub(super) fn shared_errors(self, pair: Pair<'_>, now: Moment) -> Option<Count> {
+        let [losses, _] = self.limits(pair);
+        let own = pair
+            .stable
+            .users
+            .since(now.before(NEWEST))
+            .counts()
+            .losses();
+        let moved = pair.moved.since(now.before(NEWEST)).counts().losses();
+        (moved.hits > 0 && evidence(own, losses.ratio) >= CALM_EVIDENCE).then_some(own)
+    }
+
+    /// The baseline with which requests may move again, now that none has been moved since `stopped_at`. `None` while the
+    /// stable version is still catching up, or is full by itself.
+    pub(super) fn settled(self, pair: Pair<'_>, stopped_at: Moment, now: Moment) -> Option<Self> {
+        let waited = now.since(stopped_at);
+        let since = pair.stable.users.since(stopped_at.max(now.before(RECENT)));
+        let newest = since.newest(|sum, oldest| {
+            sum.requests >= MIN_REQUESTS && now.since(oldest.at) >= Millis::new(500)
+        });
+        if waited < NEWEST || newest.counts().requests < MIN_REQUESTS && waited < RECENT {
+            return None;
+        }
+        let [loses, is_slow] = self
+            .limits(pair)
+            .map(|it| it.is_exceeded(newest, CALM_EVIDENCE));
+        let is_queued = is_slow
+            || self.slow.ratio() < 0.5
+                && delayed(newest, pair.stable, pair).ratio() > USUAL_QUANTILE;
+        if !loses && !is_queued {
+            return Some(self);
+        }
+        let is_full = loses && since.counts().unserved().hits > since.counts().failed;
+        let timeout = if is_queued {
+            DRAIN_TIMEOUT
+        } else {
+            ERROR_TIMEOUT
+        };
+        (waited >= timeout && !is_full).then(|| Self::of(since.since(stopped_at.after(NEWEST))))
+    }
+
+    fn of(span: Span<'_>) -> Self {
+        let counts = span
+            .outlier()
+            .map_or_else(|| span.counts(), |client| span.without(client));
+        Self {
+            losses: counts.losses(),
+            slow: counts.slowness(),
+        }
+    }
+
+    fn limits(self, pair: Pair<'_>) -> [Limit; 2] {
+        let limit = |measure, earlier: Count, symptom| Limit {
+            measure,
+            ratio: pair
+                .stable
+                .background
+                .bar(symptom, pair.limits)
+                .max(TOLERANCE * earlier.ratio()),
+            earlier,
+        };
+        [
+            limit(Counts::losses, self.losses, Symptom::Errors),
+            limit(Counts::slowness, self.slow, Symptom::Slowness),
+        ]
+    }
+}
+
+impl Limit {
+    fn is_exceeded(&self, span: Span<'_>, nats: f64) -> bool {
+        let has_risen = || {
+            wilson::contrast((self.measure)(&span.counts()).pair(), self.earlier.pair())
+                >= nats / 2.0
+        };
+        span.exceeds(self.measure, self.ratio, nats) && (self.earlier.hits == 0 || has_risen())
+    }
+}
+
+/// The delayed requests, if the queue that they have waited in is about to reach the limit.
+fn growing_queue(pair: Pair<'_>, now: Moment) -> Option<Count> {
+    let second = Millis::from_secs(1);
+    let ticks = Vec::from_iter((0..RECENT.get() / second.get()).map(|back| {
+        // The edges lie between two ticks, whose times vary a little.
+        let end = now
+            .after(Millis::new(500))
+            .before(second.saturating_mul(back));
+        let [mut own, moved] = [&pair.stable.users, pair.moved]
+            .map(|it| it.since(end.before(second)).split(end).0.latency());
+        own.merge(&moved);
+        own
+    }));
+    let growth = queue::growth(ticks.iter(), 1, MIN_REQUESTS)?;
+    let newest = now.before(NEWEST);
+    let delayed = delayed(pair.stable.users.since(newest), pair.stable, pair)
+        + delayed(pair.moved.since(newest), pair.own, pair);
+    let is_harmful = growth.latency + LOOKAHEAD * growth.rise >= pair.limits.latency.get() as f64;
+    (is_harmful && evidence(delayed, 1.0 - USUAL_QUANTILE) >= MIN_EVIDENCE).then_some(delayed)
+}
+
+/// The answered requests that took clearly longer than those of this version usually do.
+fn delayed(span: Span<'_>, version: &Monitor, pair: Pair<'_>) -> Count {
+    let usual_ms = version
+        .background
+        .latency()
+        .quantile(USUAL_QUANTILE)
+        .unwrap_or(0.0);
+    let latencies = span.latency();
+    (
+        latencies.above(1000.0 * (usual_ms + pair.limits.latency.get() as f64 / 8.0)),
+        latencies.total(),
+    )
+        .into()
+}
+
+fn differ(one: Count, other: Count) -> bool {
+    wilson::contrast(one.pair(), other.pair()).max(wilson::contrast(other.pair(), one.pair()))
+        >= MIN_EVIDENCE / 2.0
+}

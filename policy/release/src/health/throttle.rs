@@ -1,0 +1,236 @@
+//! The share of a failover once the stable version has not taken all of it.
+//!
+//! Any setback stops the move, which drains a queue fastest. It resumes lower, and doubles every few seconds, so a blip
+//! costs little. Harm that comes back with a step shows a [`Ceiling`]. From then on the share rises slowly, and rests just
+//! below the ceiling for longer each time. Failovers to one version see the same harm, and so share its room.
+
+use ombre_plan::share::Share;
+use serde::{Deserialize, Serialize};
+
+use super::moves::Setback;
+use crate::duration::{Millis, Moment};
+
+/// Long enough for a share to reach the Envoys, and for two ticks of its requests to be reported.
+const QUICK_HOLD: Millis = Millis::new(2800);
+/// A slight overload takes longer to show.
+const SLOW_HOLD: Millis = Millis::from_secs(5);
+const SLOW_STEP: f64 = 1.15;
+/// Harm within this time after a step is due to it.
+const ONSET: Millis = Millis::from_secs(20);
+/// The first and the longest rest below a ceiling. One dominant caller makes each step to it a full overload.
+const REST: [Millis; 2] = [Millis::from_secs(60), Millis::from_secs(300)];
+/// A ceiling no longer holds when this multiple of it does no harm.
+const OUTGROWN: f64 = 1.3;
+/// Nor does it when the other requests have fallen to this fraction, which is more than their usual variation.
+const PEAK_OVER: f64 = 0.6;
+/// Smaller steps would move hardly any client.
+const MIN_SHARE: Share = Share::whole_percent(1);
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Throttle {
+    pub(super) state: State,
+    /// Why the move last stopped.
+    pub(super) setback: Setback,
+    pub(super) changed: Moment,
+    ceiling: Option<Ceiling>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum State {
+    /// This share of the clients is moved.
+    Moving(Share),
+    /// None is, and the move resumes at this share.
+    Stopped(Share),
+}
+
+/// The share at which the stable version was full.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+struct Ceiling {
+    share: Share,
+    /// The stable version's other requests at that time.
+    other_requests: u64,
+    /// How often a step has hit it before.
+    repeats: usize,
+}
+
+/// What else the stable version has to serve.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Load {
+    /// Its recent requests, without those of this failover.
+    pub(super) other_requests: u64,
+    /// Whether two slots share them. Their room is only lent, because a release ends with all users on one.
+    pub(super) is_split: bool,
+}
+
+impl Throttle {
+    /// Stops a move that had no limit.
+    pub(super) const fn new(setback: Setback, now: Moment) -> Self {
+        Self {
+            state: State::Stopped(Share::whole_percent(20)),
+            setback,
+            changed: now,
+            ceiling: None,
+        }
+    }
+
+    pub(super) const fn is_full(&self) -> bool {
+        self.ceiling.is_some()
+    }
+
+    /// Stops the move again.
+    pub(super) fn stopped(self, setback: Setback, load: Load, now: Moment) -> Self {
+        let (State::Moving(share), Setback::StableHarmed(_)) = (self.state, setback) else {
+            return Self::new(setback, now);
+        };
+        let hit = Ceiling {
+            share,
+            other_requests: load.other_requests,
+            repeats: self.ceiling.map_or(0, |it| it.repeats.saturating_add(1)),
+        };
+        let ceiling = if now.since(self.changed) <= ONSET {
+            Some(hit)
+        } else {
+            self.ceiling
+        };
+        Self {
+            setback,
+            ceiling,
+            ..self
+        }
+        .enter(State::Stopped(scaled(share, 0.5)), now)
+    }
+
+    /// Resumes the move. `None` while it rests, because even the smallest share was too much.
+    pub(super) fn resumed(self, now: Moment) -> Option<Self> {
+        let State::Stopped(share) = self.state else {
+            return None;
+        };
+        let rests = share < MIN_SHARE
+            && self
+                .ceiling
+                .is_some_and(|it| now.since(self.changed) < it.rest());
+        (!rests).then(|| self.enter(State::Moving(share.max(MIN_SHARE)), now))
+    }
+
+    /// Forgets a ceiling that was due to a fault of the stable version.
+    pub(super) const fn without_ceiling(self) -> Self {
+        Self {
+            ceiling: None,
+            ..self
+        }
+    }
+
+    /// Takes the next step if it is due. `None` once all requests have moved without harm.
+    pub(super) fn raised(self, load: Load, now: Moment) -> Option<Self> {
+        let State::Moving(share) = self.state else {
+            return Some(self);
+        };
+        let held = now.since(self.changed);
+        if share == Share::FULL {
+            return (held <= ONSET).then_some(self);
+        }
+        let ceiling = self.ceiling.filter(|it| it.applies(share, load));
+        let (next, hold) = match ceiling {
+            None => (scaled(share, 2.0), QUICK_HOLD),
+            Some(_) if load.is_split => return Some(self),
+            Some(ceiling) => ceiling.step_after(share),
+        };
+        Some(if held < hold {
+            self
+        } else {
+            Self { ceiling, ..self }.enter(State::Moving(next), now)
+        })
+    }
+
+    const fn enter(self, state: State, now: Moment) -> Self {
+        Self {
+            state,
+            changed: now,
+            ..self
+        }
+    }
+}
+
+impl Ceiling {
+    fn applies(&self, share: Share, load: Load) -> bool {
+        let requests = load.other_requests as f64;
+        let is_peak_over =
+            requests + 2.0 * requests.sqrt() < PEAK_OVER * self.other_requests as f64;
+        load.is_split || !is_peak_over && share.fraction() < OUTGROWN * self.share.fraction()
+    }
+
+    /// The next share, and for how long this one is held first.
+    fn step_after(&self, share: Share) -> (Share, Millis) {
+        match scaled(share, SLOW_STEP) {
+            next if share >= self.share => (next, SLOW_HOLD.saturating_mul(2)),
+            next if next >= scaled(self.share, 0.9) => (self.share, self.rest()),
+            next => (next, SLOW_HOLD),
+        }
+    }
+
+    fn rest(&self) -> Millis {
+        REST[0].doubled(self.repeats).min(REST[1])
+    }
+}
+
+/// The share of the other clients.
+pub(super) fn rest_of(share: Share) -> Share {
+    of_fraction(1.0 - share.fraction())
+}
+
+fn scaled(share: Share, factor: f64) -> Share {
+    of_fraction(share.fraction() * factor)
+}
+
+fn of_fraction(fraction: f64) -> Share {
+    Share::ratio((1000.0 * fraction.min(1.0)).round() as usize, 1000).unwrap_or(Share::ZERO)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::finding::Count;
+
+    const HARM: Setback = Setback::StableHarmed(Count {
+        hits: 9,
+        trials: 10,
+    });
+    const LOAD: Load = Load {
+        other_requests: 300,
+        is_split: false,
+    };
+
+    /// Runs ten minutes in which any share above the room does harm. Returns the overloads, and the mean share.
+    fn run(room: f64) -> (usize, f64) {
+        let mut throttle = Some(Throttle::new(HARM, Moment::default()));
+        let (mut overloads, mut moved) = (0, 0.0);
+        for now in (1..=600).map(|second| Moment::from_unix_millis(second * 1000)) {
+            let Some(current) = throttle else {
+                moved += 1.0;
+                continue;
+            };
+            throttle = match current.state {
+                State::Stopped(_) => current.resumed(now).or(throttle),
+                State::Moving(share) if share.fraction() > room => {
+                    overloads += 1;
+                    Some(current.stopped(HARM, LOAD, now))
+                }
+                State::Moving(share) => {
+                    moved += share.fraction();
+                    current.raised(LOAD, now)
+                }
+            };
+        }
+        (overloads, moved / 600.0)
+    }
+
+    #[test]
+    fn any_room_is_mostly_used_and_rarely_exceeded() {
+        for room in (0..=100).map(|percent| f64::from(percent) / 100.0) {
+            let (overloads, moved) = run(room);
+            assert!(overloads <= 8, "{overloads} overloads with {room}");
+            assert!(moved >= 0.7 * room - 0.01, "{moved} moved with {room}");
+        }
+    }
+}
