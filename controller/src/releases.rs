@@ -36,6 +36,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ombre_language::policy::SyncTarget;
+use ombre_plan::document::Revision;
+use ombre_plan::token::TokenHash;
 use ombre_release::duration::Moment;
 use ombre_release::evidence::EndpointTable;
 use ombre_release::fleet::Fleet;
@@ -133,6 +135,8 @@ pub struct Engine {
     stable_slots: BTreeMap<String, builds::StableSlot>,
     replicas: BTreeMap<SyncTarget, replication::Replica>,
     heartbeats: Heartbeats,
+    /// By service, the first revision with the token of its last smoke test.
+    smoke_revisions: BTreeMap<String, (TokenHash, Option<Revision>)>,
     started: Moment,
     clusters: ClusterSamples,
     traffic: ClusterTraffic,

@@ -99,7 +99,8 @@ impl Engine {
                 let expires = self.clock.wall().after(*timeout);
                 let token = SmokeToken::new(*hash, expires.unix_millis());
                 self.report(signed, Event::Test(id, token)).await?;
-                self.check_token_is_known()?;
+                let revision = self.revision_with_token(service, *hash);
+                self.check_token_is_known(revision)?;
             }
             _ => return self.command_slots(signed).await,
         }

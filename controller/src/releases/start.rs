@@ -54,6 +54,7 @@ impl Engine {
             started: parts.clock.now(),
             stable_slots: BTreeMap::new(),
             replicas: BTreeMap::new(),
+            smoke_revisions: BTreeMap::new(),
             heartbeats: Heartbeats::new(parts.clock.now()),
             clock: parts.clock,
             fleet: Default::default(),

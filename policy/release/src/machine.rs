@@ -57,7 +57,7 @@ pub use phase::{
     AbortReason, Cause, FailBack, Origin, Phase, PhaseName, ResumeTo, Turn, WriteOwner,
 };
 pub use reach::{Blame, Contact, HostEvidence, HostStatus, MissingHosts, Reach, Routing};
-pub use record::BuildRecord;
+pub use record::{BuildRecord, Saturation};
 pub(crate) use restart::OLDEST_EVIDENCE;
 pub use rules::{MovePolicy, Ramp, Retry, RolloutQuorum, ShadowStep};
 pub use state::{Pause, PendingEdit, Release, StableFailed, StepTime, Unconfirmed};

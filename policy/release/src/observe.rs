@@ -3,6 +3,7 @@
 //! raw judgement, and the [`Observations`] that all later stages read.
 
 pub(crate) mod availability;
+mod capacity;
 mod critical;
 pub mod evidence;
 mod hosts;
@@ -30,6 +31,7 @@ use crate::spec::ReleaseSpec;
 use crate::tick::Sides;
 use crate::view::ReleaseView;
 use availability::Availability;
+use capacity::Capacity;
 use critical::CriticalRoutes;
 use evidence::EvidenceStage;
 use hosts::HostWatch;
@@ -52,6 +54,7 @@ pub(crate) struct Observations {
     pub(crate) critical: CriticalRoutes,
     pub(crate) availability: Availability,
     pub(crate) slowness: Slowness,
+    pub(crate) capacity: Capacity,
     /// The breakers of the release's own requests: the candidate's and the stable version's.
     pub(crate) breakers: [Watched; 2],
     pub(crate) guardrails: Guardrails,
@@ -78,6 +81,7 @@ impl Observations {
             critical: CriticalRoutes::default(),
             availability: Availability::default(),
             slowness: Slowness::default(),
+            capacity: Capacity::default(),
             breakers: Default::default(),
             guardrails: Guardrails::default(),
             hosts: HostWatch::default(),
@@ -213,6 +217,7 @@ impl Observations {
         self.critical = CriticalRoutes::default();
         self.availability = Availability::default();
         self.slowness = Slowness::default();
+        self.capacity = Capacity::default();
     }
 
     /// A new attempt must show again that requests reach a host.

@@ -151,11 +151,14 @@ impl Engine {
 
     /// A smoke test starts once every Envoy knows its token. A filter that cannot monitor is too old for that, and would
     /// send the test to the stable build.
-    pub(super) fn check_token_is_known(&self) -> Result<(), BuildError> {
+    pub(super) fn check_token_is_known(
+        &self,
+        revision: Option<Revision>,
+    ) -> Result<(), BuildError> {
         if self.envoys.live().is_empty() {
             return Err(BuildError::NoEnvoy);
         }
-        let revision = self.publisher.status().active.map(|it| it.revision);
+
         let present = [Presence::Serving, Presence::Silent];
         let names = behind(&self.envoys.list(), revision, &present).unwrap_or_else(|| {
             let monitors = self.handle.monitors.read();

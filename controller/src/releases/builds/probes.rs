@@ -1,6 +1,8 @@
 //! Keeps what filters signal about slots, and acts on it: users go home when a canary dies after its promotion, and open
 //! pages move to a candidate that has no other requests.
 
+use ombre_plan::document::Revision;
+use ombre_plan::token::TokenHash;
 use ombre_release::builds::{Probing, Readiness, Signals, Slots, Usage};
 use ombre_release::duration::Millis;
 use ombre_release::jobs::Stage;
@@ -55,6 +57,23 @@ impl Engine {
         });
         let changes = changes.collect();
         self.update_builds(compiled, changes).await;
+    }
+
+    /// The revision that a smoke test waits for. Later ones, such as those of a failover, must not keep it waiting.
+    pub(super) fn revision_with_token(
+        &mut self,
+        service: &str,
+        hash: TokenHash,
+    ) -> Option<Revision> {
+        let newest = (hash, self.publisher.status().active.map(|it| it.revision));
+        let first = self
+            .smoke_revisions
+            .entry(service.to_owned())
+            .or_insert(newest);
+        if first.0 != hash {
+            *first = newest;
+        }
+        first.1
     }
 
     fn move_pages(&self, service: &str, slots: &Slots) -> Option<Slots> {

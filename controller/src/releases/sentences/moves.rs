@@ -6,6 +6,7 @@ use ombre_plan::outcomes::Exemplar;
 use ombre_plan::share::Share;
 use ombre_release::duration::{Millis, Moment};
 use ombre_release::evidence::EndpointTable;
+use ombre_release::finding::{Check, Finding, Measure};
 use ombre_release::fleet::{Attempt, Member, Proposal};
 use ombre_release::judge::{Assessment, Confidence};
 use ombre_release::machine::{
@@ -191,6 +192,19 @@ impl MoveContext<'_> {
             }
             Assessment::Quiet(_) => verdict::stable_fault(member).or_else(|| evidence.in_favour()),
             Assessment::Unknown(_) | Assessment::Idle => None,
+            Assessment::Fired(Trigger::Outage)
+                if let Some(Finding {
+                    check: Check::Outage,
+                    measure: Measure::Above(limit),
+                    candidate,
+                    ..
+                }) = evidence.judgement.findings.first() =>
+            {
+                Some(format!(
+                    "its queue kept growing, and {} of {} requests failed or took over {limit}",
+                    candidate.hits, candidate.trials
+                ))
+            }
             Assessment::Fired(_) if is_unreachable(&proposal.after) => Some(format!(
                 "{}; unreachable hosts do not count towards the lock",
                 evidence.against(None)

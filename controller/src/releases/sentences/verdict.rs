@@ -5,7 +5,7 @@ use ombre_plan::share::Share;
 use ombre_release::evidence::{Concern, Sides};
 use ombre_release::finding::{Check, Count, Finding, Level, Measure, Scope};
 use ombre_release::fleet::{Attempt, Member};
-use ombre_release::machine::{Alert, Release, SplitSessions};
+use ombre_release::machine::{Alert, Release, Saturation, SplitSessions};
 use ombre_release::triggers::drift::AnswerKind;
 use ombre_release::verdict::Rule;
 
@@ -150,6 +150,7 @@ pub(super) fn declaration(release: &Release, member: &Member) -> Option<String> 
     let advice = way_out(release, member)
         .filter(|_| !member.terms.is_return)
         .map(|advice| format!("If the difference is intended, {advice}"));
+    let advice = saturation(release).or(advice);
     let sentences = declared(member).into_iter().chain(advice);
     sentences.reduce(|first, second| format!("{first}. {second}"))
 }
@@ -240,6 +241,18 @@ pub(super) fn split_sessions(release: &Release) -> Option<String> {
     };
     Some(format!(
         "{cause}: replace `mint` in `unit` with `{{ header: \":address\" }}`, and retry this build; if the clients are other services, list those in `behind` instead"
+    ))
+}
+
+/// What to do if a lack of capacity may have caused a rollback, and not the build.
+fn saturation(release: &Release) -> Option<String> {
+    let Saturation {
+        healthy_rate,
+        failing_rate,
+        ..
+    } = release.record.saturation?;
+    Some(format!(
+        "Its slot may be too small: it was healthy at {healthy_rate} requests/s, and failed at {failing_rate}. A slot must carry all traffic, so scale it up and retry, or see docs/releasing/small-canary.md"
     ))
 }
 

@@ -33,7 +33,11 @@ pub(super) fn evidence(inputs: Inputs<'_>, course: Course, now: Moment) -> Evide
         trial: trials.order(view),
         uncompared: trials.faults.shown(),
         stable: match view.has_deadline() {
-            true if outage::is_stable_surely_out(observed, now) => StableNow::Out,
+            true if outage::is_stable_surely_out(observed, now)
+                || outage::is_stable_overloaded(observed, now) =>
+            {
+                StableNow::Out
+            }
             true if outage::is_stable_healthy(observed, now) => StableNow::Well,
             _ => StableNow::Unknown,
         },
@@ -98,16 +102,32 @@ pub(super) fn add_advice(inputs: Inputs<'_>, after: &mut Release, now: Moment) {
                 .verdict()
                 .or(record.split_sessions);
             let changes = declarations::missing(view, observed, trials.faults.shown(), now);
-            if !changes.is_empty() {
+            record.saturation = observed
+                .capacity
+                .saturation()
+                .filter(|_| !has_broken_endpoint(inputs, now))
+                .or(record.saturation);
+            if record.saturation.is_some() {
+                record.changes.clear();
+            } else if !changes.is_empty() {
                 record.changes = changes;
             }
         }
         Ordering::Greater => {
             record.split_sessions = None;
+            record.saturation = None;
             record.changes.clear();
         }
         Ordering::Equal => {}
     }
+}
+
+/// Whether one endpoint fails all its requests, which no overload does.
+fn has_broken_endpoint(Inputs { view, observed, .. }: Inputs<'_>, now: Moment) -> bool {
+    !observed
+        .table()
+        .broken_endpoints(&view.spec.settings, now)
+        .is_empty()
 }
 
 /// Stores the table and the clock for a restart, if the last checkpoint is old enough.

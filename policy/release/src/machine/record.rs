@@ -22,6 +22,10 @@ pub struct BuildRecord {
     #[schemars(skip)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub split_sessions: Option<SplitSessions>,
+    /// Set if a lack of capacity may have caused it.
+    #[schemars(skip)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub saturation: Option<Saturation>,
     /// Whether it has waited for evidence, or for a fault to end, for so long that its pipeline should exit.
     #[schemars(skip)]
     #[serde(skip_serializing_if = "std::ops::Not::not")]
@@ -51,6 +55,16 @@ pub struct BuildRecord {
     #[schemars(skip)]
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(crate) has_group: bool,
+}
+
+/// The candidate was healthy at one rate, and failed right after a step to another. Both are requests per second.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Saturation {
+    /// As counted.
+    pub healthy_rate: u64,
+    /// As the shares imply, because queued requests are counted late.
+    pub failing_rate: u64,
 }
 
 /// A difference as the operator saw it.

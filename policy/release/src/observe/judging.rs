@@ -68,6 +68,18 @@ impl Observations {
         self.availability
             .observe(&whole, rows, settings.limits.latency, now);
 
+        if view.has_deadline()
+            && self.capacity.observe(
+                &whole,
+                rows.candidate,
+                view.share(),
+                settings.limits.latency,
+                now,
+            )
+        {
+            // Judge in this tick, because each second lengthens the queue.
+            self.judge.follow(Moment::default());
+        }
         let scheduled =
             self.judge_totals(view, self.evidence.compared(None, totals(own), rows), span);
         let is_scheduled = scheduled.is_some();

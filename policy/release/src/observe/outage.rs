@@ -5,7 +5,7 @@ use ombre_plan::share::Share;
 use super::Observations;
 use crate::availability::Run;
 use crate::duration::{Millis, Moment};
-use crate::finding::{Check, Count, Finding, Level};
+use crate::finding::{Check, Count, Finding, Level, Measure};
 use crate::tick::Side;
 use crate::triggers::relative::Comparison;
 use crate::view::ReleaseView;
@@ -41,6 +41,11 @@ pub(crate) fn is_stable_surely_out(observed: &Observations, now: Moment) -> bool
 pub(crate) fn has_stable_failed_since(observed: &Observations, since: Moment) -> bool {
     is_stable_out(observed, observed.ticked)
         && is_majority(observed.availability.after(since).stable.lost())
+}
+
+/// Whether the stable version has lost its capacity while it was idle, and queues the users who return.
+pub(crate) fn is_stable_overloaded(observed: &Observations, now: Moment) -> bool {
+    observed.capacity.has_had_all_users() && observed.capacity.is_queueing(Side::Stable, now)
 }
 
 pub(crate) fn is_stable_healthy(observed: &Observations, now: Moment) -> bool {
@@ -134,7 +139,7 @@ pub(crate) fn stranded_on_stable(
     (is_better || is_worth_trying).then_some(outage)
 }
 
-/// The outage of the candidate, if the stable version serves meanwhile.
+/// The outage or the overload of the candidate, if the stable version serves meanwhile.
 pub(crate) fn stranded_on_candidate(
     view: ReleaseView<'_>,
     observed: &Observations,
@@ -149,6 +154,22 @@ pub(crate) fn stranded_on_candidate(
         release.has_users() && release.fails_back_by_itself(now) && !view.spec.rules.sync_log;
     if !view.has_deadline() || !may_move || was_reverted {
         return None;
+    }
+    if observed.capacity.is_queueing(Side::Candidate, now)
+        && view.spec.settings.outage.is_some()
+        && !view.terms.is_return
+        && !is_stable_out(observed, now)
+    {
+        let finding = Finding::new(
+            Check::Outage,
+            Level::FailBack,
+            Measure::Above(view.spec.settings.limits.latency),
+        );
+        return Some(
+            finding
+                .counting(observed.capacity.harmed(), (0, 0))
+                .fired(Comparison::Worse),
+        );
     }
     let outage = lasting(view, observed, Side::Candidate, now)?;
     let lost = observed

@@ -1,5 +1,8 @@
 //! The trial of one finding: its requests move to the stable version, and are compared with how they fared before.
 
+use ombre_plan::share::Share;
+
+use super::step_back::is_stable_worse;
 use crate::detect::attribution::{Conclusion, MoveCounts};
 use crate::duration::{Millis, Moment};
 use crate::finding::{Count, Measure, Scope};
@@ -56,7 +59,7 @@ impl Retest {
             if moved.trials > 0 {
                 self.last_request = now;
             }
-            if view.has_deadline() && outage::has_stable_failed_since(observed, stored.since) {
+            if view.has_deadline() && is_harmful(observed, stored) {
                 return Some((Conclusion::StableWorse, moved));
             }
             let conclusion = self
@@ -103,6 +106,13 @@ impl Retest {
             kept: Count::default(),
         }
     }
+}
+
+/// Whether the moved users are worse off. A stable version that had users may be the subject of the trial itself.
+fn is_harmful(observed: &Observations, stored: &Test) -> bool {
+    outage::has_stable_failed_since(observed, stored.since)
+        || outage::is_stable_overloaded(observed, observed.ticked)
+        || stored.share == Share::FULL && is_stable_worse(observed.availability.after(stored.since))
 }
 
 /// Queues take time to drain after the share is lowered. A fault of the candidate alone is left to the triggers.

@@ -9,7 +9,7 @@ use crate::availability::Requests;
 use crate::detect::attribution::{Conclusion, MIN_RESPONSES, STRONG_EVIDENCE};
 use crate::duration::{Millis, Moment};
 use crate::finding::{Count, Finding, Scope};
-use crate::observe::Observations;
+use crate::observe::{Observations, outage};
 use crate::table::Table;
 use crate::tick::Sides;
 use crate::wilson::contrast;
@@ -158,7 +158,7 @@ impl StepBack {
         let overall = self.overall(observed);
         let all = overall.stable.harmed();
         let elapsed = observed.ticked.since(self.since);
-        if is_stable_worse(overall) {
+        if is_stable_worse(overall) || outage::is_stable_overloaded(observed, observed.ticked) {
             return Some((Conclusion::StableWorse, all));
         }
         if self.purpose() == Purpose::Preemption {

@@ -26,7 +26,7 @@ pub(crate) enum Verdict {
 #[strum(serialize_all = "kebab-case")]
 #[non_exhaustive]
 pub enum Rule {
-    /// The candidate has been out for 10 s, while the stable build serves.
+    /// The candidate has been out for 10 s while the stable build serves, or its queue has kept growing since a step.
     CandidateOut,
     /// The stable build, or one in its release group, has been out for 10 s, and the candidate is not.
     StableOut,
@@ -38,9 +38,9 @@ pub enum Rule {
     Fault,
     /// Another job needs the canary, and the stable build has too few requests to judge.
     Takeover,
-    /// The candidate has a fault at 100%, and the stable build has not been asked lately.
+    /// The candidate has a fault at 100%, and no recent trial shows whether the stable build has it too.
     UncomparedFault,
-    /// A step back is under way.
+    /// A trial has moved some users to the stable build.
     SteppingBack,
     /// Both builds fail alike.
     SharedFault,
@@ -52,7 +52,7 @@ pub enum Rule {
     Proven,
     /// There is no ramp with a deadline, and no other rule applies.
     NoFault,
-    /// The candidate fixes a fault, and has all users or only differs at its deadline.
+    /// A candidate that fixes a fault has reached 100%, or only a harmless difference holds it at its deadline.
     FixComplete,
     /// The candidate fixes a fault of the stable build.
     Fix,

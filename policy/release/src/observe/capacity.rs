@@ -1,0 +1,185 @@
+//! Notices a version that cannot carry its share: its queue grows, or it sheds what a step has added.
+
+use std::collections::VecDeque;
+
+use ombre_plan::share::Share;
+
+use crate::detect::queue;
+use crate::duration::{Millis, Moment};
+use crate::finding::Count;
+use crate::health::is_far_above;
+use crate::machine::Saturation;
+use crate::samples::{Ending, Histogram, Row, Sample};
+use crate::tick::{Side, Sides};
+
+/// A queue is looked for in spans of one tick, and in longer ones, which show a slight overload.
+const SPAN_TICKS: [usize; 2] = [1, 4];
+const KEPT_TICKS: usize = 12;
+/// A version that has scaled down completes very few requests.
+const MIN_SPAN_REQUESTS: u64 = 3;
+/// Once clients give up, no latency shows the queue any more. It is presumed to last this long.
+const QUEUE_LIFETIME: Millis = Millis::from_secs(5);
+/// A fault that begins later than this after a step is not due to its load.
+const ONSET: Millis = Millis::from_secs(45);
+/// A step is healthy below this ratio of failed, shed and slow requests. A busy pool has a few of them.
+const HEALTHY_RATIO: f64 = 0.08;
+const MIN_STEP_REQUESTS: u64 = 10;
+/// A full version still completes about as many requests as before. A broken one does not.
+const MIN_THROUGHPUT: f64 = 0.8;
+
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Capacity {
+    /// The newest tick comes first.
+    latencies: VecDeque<Sides<Histogram>>,
+    queued: Sides<Option<Moment>>,
+    /// At the highest share so far.
+    step: Step,
+    last_healthy: Option<Step>,
+    saturation: Option<Saturation>,
+}
+
+/// The candidate's requests at one share.
+#[derive(Debug, Clone, Copy, Default)]
+struct Step {
+    share: Share,
+    since: Moment,
+    until: Moment,
+    harmed: Count,
+    completed: u64,
+}
+
+impl Capacity {
+    /// Adds a tick. Returns whether a queue has just shown.
+    pub(super) fn observe(
+        &mut self,
+        samples: &Sides<Sample>,
+        candidate_rows: &[Row],
+        share: Share,
+        limit: Millis,
+        now: Moment,
+    ) -> bool {
+        self.latencies.truncate(KEPT_TICKS - 1);
+        self.latencies
+            .push_front(Sides::of(|side| match &samples[side] {
+                Sample::Counted(counts) => counts.latency.clone(),
+                _ => Histogram::default(),
+            }));
+        let mut is_new = false;
+        for side in Side::BOTH {
+            if self.has_growing_queue(side, limit, now) {
+                is_new |= !self.is_queueing(side, now);
+                self.queued[side] = Some(now);
+            }
+        }
+        if share > self.step.share {
+            self.last_healthy = Some(self.step)
+                .filter(Step::is_healthy)
+                .or(self.last_healthy);
+            self.step = Step {
+                share,
+                since: now,
+                ..Step::default()
+            };
+            self.saturation = None;
+        } else if share == self.step.share {
+            self.step.add(&samples.candidate, candidate_rows, now);
+            self.saturation = self
+                .saturation
+                .filter(|_| !self.step.is_healthy())
+                .or_else(|| self.find_saturation(now));
+        }
+        is_new
+    }
+
+    pub(crate) fn is_queueing(&self, side: Side, now: Moment) -> bool {
+        self.queued[side].is_some_and(|at| now.since(at) < QUEUE_LIFETIME)
+    }
+
+    pub(crate) const fn saturation(&self) -> Option<Saturation> {
+        self.saturation
+    }
+
+    /// The candidate's failed, shed and slow requests at its highest share.
+    pub(crate) const fn harmed(&self) -> Count {
+        self.step.harmed
+    }
+
+    /// Whether the stable version has been without users.
+    pub(crate) fn has_had_all_users(&self) -> bool {
+        self.step.share == Share::FULL
+    }
+
+    /// A healthy step shows that the service has no long computations, whose first responses look like a queue too.
+    fn has_growing_queue(&self, side: Side, limit: Millis, now: Moment) -> bool {
+        // A rollback ends the job, so it needs a longer queue than the end of a trial does.
+        let (min_latency, applies) = match side {
+            Side::Candidate => (limit.saturating_mul(2), now.since(self.step.since) <= ONSET),
+            Side::Stable => (limit, true),
+        };
+        let newest = |side: Side| {
+            self.latencies
+                .iter()
+                .find_map(|it| it[side].quantile(0.5))
+                .unwrap_or(0.0)
+        };
+        let grows = |ticks| {
+            let growth = queue::growth(
+                self.latencies.iter().map(|it| &it[side]),
+                ticks,
+                MIN_SPAN_REQUESTS,
+            );
+            growth.is_some_and(|it| it.latency >= min_latency.get() as f64)
+        };
+        applies
+            && self.last_healthy.is_some()
+            && self
+                .latencies
+                .front()
+                .is_some_and(|it| it[side].at_or_above(limit.get().saturating_mul(1000)) > 0)
+            && newest(side) > 2.0 * newest(side.other())
+            && SPAN_TICKS.into_iter().any(grows)
+    }
+
+    fn find_saturation(&self, now: Moment) -> Option<Saturation> {
+        let healthy = self.last_healthy?;
+        let sheds = now.since(self.step.since) <= ONSET
+            && is_far_above(self.step.harmed, HEALTHY_RATIO / 2.0)
+            && self.step.throughput() >= MIN_THROUGHPUT * healthy.throughput();
+        let offered = healthy.throughput() * self.step.share.fraction() / healthy.share.fraction();
+        (sheds || self.is_queueing(Side::Candidate, now)).then(|| Saturation {
+            healthy_rate: healthy.throughput().ceil() as u64,
+            failing_rate: offered.ceil() as u64,
+        })
+    }
+}
+
+impl Step {
+    fn add(&mut self, sample: &Sample, rows: &[Row], now: Moment) {
+        self.until = now;
+        if let Sample::Counted(counts) = sample {
+            let shed = rows
+                .iter()
+                .map(|row| row.count(|it| it == Ending::TooMany))
+                .fold(counts.errors, u64::saturating_add);
+            self.harmed = self.harmed
+                + (
+                    shed.saturating_add(counts.slow).min(counts.requests),
+                    counts.requests,
+                )
+                    .into();
+            self.completed = self
+                .completed
+                .saturating_add(counts.requests.saturating_sub(shed));
+        }
+    }
+
+    fn is_healthy(&self) -> bool {
+        self.share > Share::ZERO
+            && self.harmed.trials >= MIN_STEP_REQUESTS
+            && self.harmed.ratio() < HEALTHY_RATIO
+    }
+
+    fn throughput(&self) -> f64 {
+        self.completed as f64 / self.until.since(self.since).as_secs_f64().max(1.0)
+    }
+}
