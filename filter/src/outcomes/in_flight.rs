@@ -264,6 +264,13 @@ impl InFlight {
 
     /// A preflight without the right headers is a refusal, whatever its status.
     fn for_browser(&mut self, allowed: &mut AllowedOrigins, ending: Ending) -> Ending {
+        let call = self.response.as_ref().and_then(|it| it.credentialed_call);
+        if ending == Ending::Ok
+            && call
+                .is_some_and(|call| allowed.has_lost_credentials(call, self.request.is_decided()))
+        {
+            return Ending::ClientError;
+        }
         let key = self.request.preflight_key();
         let fails_cors = self.response.as_ref().is_some_and(Response::fails_cors);
         let is_refused = ending.is_client_error() || ending == Ending::Ok && fails_cors;

@@ -3,7 +3,8 @@
 
 const SLOTS: usize = 1024;
 
-/// A direct-mapped cache of [`preflight_key`](ombre_plan::outcomes::CountedRequest::preflight_key)s.
+/// A direct-mapped cache of [`preflight_key`](ombre_plan::outcomes::CountedRequest::preflight_key)s, and of the
+/// calls that may have credentials.
 #[derive(Debug, Default)]
 pub(super) struct AllowedOrigins(Vec<u64>);
 
@@ -19,8 +20,26 @@ impl AllowedOrigins {
         self.0.get(key as usize % SLOTS) == Some(&key)
     }
 
+    /// Notes whether a call may have credentials. Returns whether a candidate refuses those that used to be allowed.
+    pub(super) fn has_lost_credentials(
+        &mut self,
+        (call, is_allowed): (u64, bool),
+        is_candidate: bool,
+    ) -> bool {
+        if is_allowed {
+            self.insert(call);
+        } else if !is_candidate {
+            self.remove(call);
+        }
+        !is_allowed && self.contains(call)
+    }
+
     pub(super) fn remove(&mut self, key: u64) {
-        if let Some(slot) = self.0.get_mut(key as usize % SLOTS) {
+        if let Some(slot) = self
+            .0
+            .get_mut(key as usize % SLOTS)
+            .filter(|slot| **slot == key)
+        {
             *slot = 0;
         }
     }

@@ -19,6 +19,8 @@ pub(super) struct Response {
     is_encoded: bool,
     graphql: Option<Box<GraphqlBody>>,
     cors: Cors,
+    /// For a preflight that passes: its call, and whether that may have credentials.
+    pub(super) credentialed_call: Option<(u64, bool)>,
     bytes: u64,
     /// When a stream had its first data. Reading the clock is a call of the host, which other responses do not need.
     first_data_us: Option<u64>,
@@ -77,7 +79,11 @@ impl Response {
         } else {
             Cors::Allowed
         };
+        let credentialed_call = (is_checked && cors == Cors::Allowed)
+            .then(|| request.credentialed_call(read, buffer))
+            .flatten();
         let mut response = Self {
+            credentialed_call,
             head,
             content,
             is_encoded,

@@ -38,35 +38,50 @@ impl CrossOrigin {
         self.preflight.as_ref().map(|_| self.origin)
     }
 
+    /// The hash of its origin and of the call that it prepares, if it is a preflight.
+    pub(super) fn preflight_call(&self) -> Option<u64> {
+        Some(self.origin ^ self.preflight.as_ref()?.call)
+    }
+
     /// `read` puts the value of a response header into the buffer.
     pub(super) fn is_allowed(
         &self,
         read: impl Fn(&'static str, &mut Vec<u8>),
         buffer: &mut Vec<u8>,
     ) -> bool {
+        self.check(self.has_credentials, &read, buffer)
+    }
+
+    /// The same for a page that sends credentials, which its preflight does not show.
+    pub(super) fn is_allowed_with_credentials(
+        &self,
+        read: impl Fn(&'static str, &mut Vec<u8>),
+        buffer: &mut Vec<u8>,
+    ) -> bool {
+        self.check(true, &read, buffer)
+    }
+
+    fn check(
+        &self,
+        has_credentials: bool,
+        read: &dyn Fn(&'static str, &mut Vec<u8>),
+        buffer: &mut Vec<u8>,
+    ) -> bool {
         let mut check = |name, is_valid: &dyn Fn(&[u8]) -> bool| {
             read(name, buffer);
             is_valid(buffer)
         };
-        let is_own = |origin: &[u8]| {
-            xxh64(origin, 0) == self.origin || origin == b"*" && !self.has_credentials
-        };
-        if !check("access-control-allow-origin", &is_own) {
-            return false;
-        }
-        match &self.preflight {
-            Some(asked) => {
+        let is_own =
+            |origin: &[u8]| xxh64(origin, 0) == self.origin || origin == b"*" && !has_credentials;
+        check("access-control-allow-origin", &is_own)
+            && (!has_credentials || check("access-control-allow-credentials", &|it| it == b"true"))
+            && self.preflight.as_ref().is_none_or(|asked| {
                 check("access-control-allow-methods", &|it| {
-                    asked.has_method_in(it)
+                    asked.has_method_in(it, has_credentials)
                 }) && check("access-control-allow-headers", &|it| {
-                    asked.has_headers_in(it)
+                    asked.has_headers_in(it, has_credentials)
                 })
-            }
-            None => {
-                !self.has_credentials
-                    || check("access-control-allow-credentials", &|it| it == b"true")
-            }
-        }
+            })
     }
 }
 

@@ -1,5 +1,8 @@
 //! What a browser's preflight asks for beside its origin, by the Fetch standard.
 
+use xxhash_rust::xxh64::xxh64;
+
+use super::endpoint::segments;
 use crate::headers::HeaderMap;
 
 /// Servers echo the list, so comparing all of a long one would take quadratic time.
@@ -9,6 +12,8 @@ const MOST_HEADERS: usize = 32;
 pub(super) struct Preflight {
     method: Vec<u8>,
     headers: Vec<u8>,
+    /// A hash of the method, the headers and the path without its IDs.
+    pub(super) call: u64,
 }
 
 impl Preflight {
@@ -17,24 +22,33 @@ impl Preflight {
         if header(b":method")? != b"OPTIONS" {
             return None;
         }
+        let method = header(b"access-control-request-method")?.to_vec();
+        let headers = header(b"access-control-request-headers")
+            .unwrap_or_default()
+            .to_vec();
+        let words = segments(header(b":path").unwrap_or_default())
+            .filter(|it| !it.iter().any(u8::is_ascii_digit));
+        let call = words
+            .chain([&*method, &*headers])
+            .fold(0, |seed, part| xxh64(part, seed));
         Some(Self {
-            method: header(b"access-control-request-method")?.to_vec(),
-            headers: header(b"access-control-request-headers")
-                .unwrap_or_default()
-                .to_vec(),
+            method,
+            headers,
+            call,
         })
     }
 
-    /// Takes the value of `Access-Control-Allow-Methods`.
-    pub(super) fn has_method_in(&self, allowed: &[u8]) -> bool {
+    /// Takes the value of `Access-Control-Allow-Methods`. With credentials, `*` is no wildcard.
+    pub(super) fn has_method_in(&self, allowed: &[u8], has_credentials: bool) -> bool {
         matches!(&*self.method, b"GET" | b"HEAD" | b"POST")
-            || items(allowed).any(|it| it == b"*" || it == self.method)
+            || items(allowed).any(|it| it == b"*" && !has_credentials || it == self.method)
     }
 
     /// Takes the value of `Access-Control-Allow-Headers`.
-    pub(super) fn has_headers_in(&self, allowed: &[u8]) -> bool {
-        let is_allowed =
-            |name| items(allowed).any(|it| it == b"*" || it.eq_ignore_ascii_case(name));
+    pub(super) fn has_headers_in(&self, allowed: &[u8], has_credentials: bool) -> bool {
+        let is_allowed = |name| {
+            items(allowed).any(|it| it == b"*" && !has_credentials || it.eq_ignore_ascii_case(name))
+        };
         items(&self.headers).take(MOST_HEADERS).all(is_allowed)
     }
 }
@@ -62,11 +76,17 @@ mod tests {
             ("GET", "x-a,x-b", ["*", "x-a, x-bc"], false),
         ] {
             let preflight = Preflight {
+                call: 0,
                 method: method.into(),
                 headers: headers.into(),
             };
             let [methods, names] = allowed.map(str::as_bytes);
-            let found = preflight.has_method_in(methods) && preflight.has_headers_in(names);
+            let passes = |has_credentials| {
+                preflight.has_method_in(methods, has_credentials)
+                    && preflight.has_headers_in(names, has_credentials)
+            };
+            assert_eq!(passes(true), expected && allowed != ["*", "*"]);
+            let found = passes(false);
             assert_eq!(found, expected, "{method} {headers}: {allowed:?}");
         }
     }

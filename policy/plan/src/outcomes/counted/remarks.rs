@@ -54,6 +54,20 @@ impl CountedRequest {
         Some(xxh64(self.service.as_ref()?.name.as_bytes(), origin))
     }
 
+    /// If it is a preflight: a hash of the call that it prepares, and whether the response allows credentials for that.
+    pub fn credentialed_call(
+        &self,
+        read: impl Fn(&'static str, &mut Vec<u8>),
+        buffer: &mut Vec<u8>,
+    ) -> Option<(u64, bool)> {
+        let request = self.details.summary.cross_origin.as_ref()?;
+        let key = xxh64(
+            self.service.as_ref()?.name.as_bytes(),
+            request.preflight_call()?,
+        );
+        Some((key, request.is_allowed_with_credentials(read, buffer)))
+    }
+
     /// Whether its method is `OPTIONS`.
     pub fn is_options(&self) -> bool {
         matches!(self.details.summary.request_line(), [b"OPTIONS", _])

@@ -81,6 +81,24 @@ mod long {
     }
 
     #[tokio::test(flavor = "multi_thread")]
+    async fn wildcard_is_refused_only_where_credentials_were_allowed() -> Result<()> {
+        let with_credentials = |name| {
+            options([
+                ("access-control-allow-origin", APP),
+                ("access-control-allow-credentials", "true"),
+                ("access-control-allow-headers", name),
+            ])
+        };
+        release(
+            ["X-User-Id", "*"].map(with_credentials),
+            2,
+            "200, a failed CORS preflight",
+        )
+        .await?;
+        release(["X-User-Id", "*"].map(allowing_header), 0, "is promoted").await
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
     async fn preflights_that_no_build_allows_are_no_fault() -> Result<()> {
         for status in [StatusCode::NO_CONTENT, StatusCode::FORBIDDEN] {
             release([status; 2].map(options), 0, "is promoted").await?;
