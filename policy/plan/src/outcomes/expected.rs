@@ -117,6 +117,28 @@ fn mask(segment: &[u8]) -> Option<u16> {
     u16::from_str_radix(str::from_utf8(digits).ok()?, 16).ok()
 }
 
+/// Replaces the parameters of a router's template, such as `{id}`, `:id` or `<int:id>`, by the wildcards that filters match.
+fn with_wildcards(path: &str) -> String {
+    let last = path.matches('/').count();
+    let segments = path.split('/').enumerate().map(|(position, segment)| {
+        let enclosed = [('{', '}'), ('<', '>'), ('[', ']')]
+            .into_iter()
+            .find_map(|(open, close)| segment.strip_prefix(open)?.rsplit_once(close));
+        match enclosed {
+            Some((name, ""))
+                if position == last
+                    && ["*", "...", "path:"].iter().any(|it| name.starts_with(it)) =>
+            {
+                "**".to_owned()
+            }
+            Some((_, suffix)) if !suffix.contains('*') => ["*", suffix].concat(),
+            None if segment.len() > 1 && segment.starts_with(':') => "*".to_owned(),
+            _ => segment.to_owned(),
+        }
+    });
+    Vec::from_iter(segments).join("/")
+}
+
 impl fmt::Display for ExpectedChange {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if let Some(method) = &self.method {
@@ -158,7 +180,7 @@ impl FromStr for ExpectedChange {
             && words.next().is_none();
         let change = Self {
             method: method.map(|method| method.to_ascii_uppercase().replace("GRPC", "POST")),
-            path: path.to_owned(),
+            path: with_wildcards(path),
             status,
         };
         is_valid.then_some(change).ok_or(ExpectedChangeError)
@@ -179,6 +201,12 @@ mod tests {
         for (text, target, ending, status, expected) in [
             ("/old", "/old?page=2", NotFound, 404, true),
             ("/old", "/old/7", NotFound, 404, false),
+            ("/old/{id} 404", "/old/7", NotFound, 404, true),
+            ("/old/:id/<int:part>", "/old/7/8", NotFound, 404, true),
+            ("/old/{id}", "/old/7/8", NotFound, 404, false),
+            ("/old/[id].json", "/old/7.json", NotFound, 404, true),
+            ("/old/{*rest}", "/old/7/8", NotFound, 404, true),
+            ("/old:list", "/old:get", NotFound, 404, false),
             ("/old", "/old", ServerError, 500, false),
             ("post /old/* 404", "/old/7", NotFound, 404, true),
             ("POST /old/* 404", "/old/7", Ok, 200, true),
