@@ -10,6 +10,7 @@ mod commits;
 mod deadlines;
 mod endpoints;
 mod errors;
+mod exemptions;
 mod harmless;
 mod ordinary;
 mod real_evidence;

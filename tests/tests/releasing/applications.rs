@@ -306,6 +306,18 @@ mod long {
     }
 
     #[tokio::test]
+    async fn page_without_its_script_is_rolled_back() -> Result<()> {
+        let mut site = start(Application::Vite, "first", Traffic::BUSY).await?;
+        let shipment = rolls_back(&mut site, "missing", "4m").await?;
+        println!("{shipment}");
+        ensure!(
+            shipment.explanation.contains("/(hashed-files)") && shipment.losses.lost() <= 20,
+            "{shipment}"
+        );
+        Ok(())
+    }
+
+    #[tokio::test]
     async fn html_in_place_of_json_is_not_promoted() -> Result<()> {
         let mut site = start(Application::Vite, "first", Traffic::BUSY).await?;
         site.deploy("fallback").await?;

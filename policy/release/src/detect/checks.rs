@@ -9,6 +9,7 @@ mod bursts;
 mod changes;
 mod dead;
 mod errors;
+mod missing_file;
 mod ordinary;
 mod redirect_loop;
 mod shape;
@@ -220,7 +221,10 @@ impl Budget {
 
 impl Part<'_> {
     fn of_cells(&self) -> impl Iterator<Item = Finding> + use<> {
-        dead::check(self).into_iter().chain(affected::check(self))
+        dead::check(self)
+            .into_iter()
+            .chain(missing_file::check(self))
+            .chain(affected::check(self))
     }
 
     /// Whether a ratio is this part's own. What all parts have is reported once, for the whole.

@@ -101,13 +101,14 @@ impl MeasureKind {
         let sum = Sum::of(&Sample::Counted(row.counts()), Millis::ZERO);
         let empty = row.shapes.iter().filter(|(shape, _)| shape.size == 0);
         let hits = match self {
-            Self::Failed => 0,
-            Self::Unfinished => row.count(Ending::is_unfinished),
+            Self::Failed | Self::Unfinished => 0,
             Self::Empty => empty.fold(0, |sum, (_, count)| count.saturating_add(sum)),
             _ => self.count(&sum).hits,
         };
         Count::from((
-            hits.saturating_add(sum.errors).min(sum.requests),
+            hits.saturating_add(sum.errors)
+                .saturating_add(row.count(Ending::is_unfinished))
+                .min(sum.requests),
             sum.requests,
         ))
     }

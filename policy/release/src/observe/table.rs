@@ -9,6 +9,7 @@ mod load;
 mod minor;
 mod mix;
 mod odds;
+mod pages;
 mod parameters;
 pub(crate) mod profile;
 mod scopes;
@@ -36,6 +37,8 @@ pub(crate) use entry::Entry;
 pub(crate) use episode::Episode;
 pub(crate) use load::{FEW_USERS, Load};
 pub(crate) use minor::SMALL;
+use pages::PageLoads;
+pub(crate) use pages::is_code;
 use parameters::Parameters;
 use profile::Counters;
 pub(crate) use profile::Profile;
@@ -62,6 +65,7 @@ pub(crate) struct Table {
     pub(crate) entries: BTreeMap<Scope, Entry>,
     pub(crate) load: Sides<Load>,
     pub(crate) strangers: Strangers,
+    pub(crate) pages: Sides<PageLoads>,
     pub(crate) traffic: Sides<Traffic>,
     pub(crate) words: PublicWords,
     parameters: Parameters,
@@ -105,6 +109,7 @@ impl Table {
     fn learn_clients(&mut self, tick: &TickRows<'_>) {
         let mut labels = BTreeSet::new();
         for side in Side::BOTH {
+            self.pages[side].add(tick.sample[side], tick.now);
             for row in tick.sample[side] {
                 self.traffic[side].add(row);
                 labels.insert(row.route.as_str());

@@ -31,6 +31,7 @@ pub(super) fn is_ordinary(finding: &Finding, table: &Table, release: Situation<'
         .zip(table.entries.get(&finding.scope));
     own.is_some_and(|(endpoint, entry)| is_tolerated(endpoint, entry))
         || table.is_due_to_mix(finding, is_tolerated)
+        || table.is_due_to_call_counts(finding)
 }
 
 /// Whether most of the candidate's requests go to endpoints that have become slower.

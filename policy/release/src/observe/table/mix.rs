@@ -17,7 +17,45 @@ const LEAST_EFFECT: f64 = 0.125;
 /// The remaining endpoints differ from this factor on, given this evidence in nats.
 const DIFFERENT: (f64, f64) = (1.5, 4.5);
 
+/// An endpoint is in common use from this fraction of the requests on.
+const COMMON: f64 = 0.05;
+/// Pages have stopped calling it if it gets less than this much of its usual fraction.
+const ABANDONED: f64 = 0.2;
+
 impl Table {
+    /// Whether the types or sizes of the responses differ only because pages call the same endpoints more or less often,
+    /// as after a change to batches. Pages that have stopped calling an endpoint, and call no new one, may be broken.
+    pub(crate) fn is_due_to_call_counts(&self, finding: &Finding) -> bool {
+        if !matches!(
+            finding.measure,
+            Measure::Content(_) | Measure::Smaller(_) | Measure::Larger(_)
+        ) {
+            return false;
+        }
+        let endpoints = || {
+            self.single_endpoints(&finding.scope)
+                .filter(|(endpoint, _)| !endpoint.is_file())
+        };
+        let all = Sides::of(|side| {
+            endpoints()
+                .map(|(_, it)| it.totals.requests[side] as f64)
+                .sum::<f64>()
+        });
+        let (mut changed, mut has_new, mut has_abandoned) = (0.0, false, false);
+        for (endpoint, entry) in endpoints() {
+            let part = Sides::of(|side| entry.totals.requests[side] as f64 / all[side].max(1.0));
+            let [own, usual] = Side::BOTH.map(|side| entry.count(side, finding.measure).ratio());
+            if self.is_added(endpoint, entry) {
+                has_new |= part.candidate >= COMMON;
+            } else {
+                changed += part.candidate * (own - usual).max(0.0);
+                has_abandoned |= part.stable >= COMMON && part.candidate < ABANDONED * part.stable;
+            }
+        }
+        let found = finding.candidate.ratio() - finding.reference.ratio();
+        all.stable > 0.0 && changed < LEAST_EFFECT * found && (has_new || !has_abandoned)
+    }
+
     /// Whether a finding about several endpoints is gone without new endpoints, static files and those that
     /// `is_tolerated`. Files are still compared by themselves.
     pub(crate) fn is_due_to_mix(
