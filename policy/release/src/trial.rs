@@ -65,6 +65,7 @@ impl Trials {
             && (self.is_stable_retired
                 || ends_with_watch && self.watch_left(view, observed, now, false).is_none());
 
+        self.faults.is_stable_broken = diagnosis.stable.has_failed_in_service();
         let is_stepping_back = self.step_back().is_some();
         let applies = view.has_deadline()
             && (self.has_all_users(view)

@@ -3,16 +3,23 @@
 use ombre_plan::share::Share;
 
 use crate::checks::{self, Extent, StableFault};
+use crate::duration::{Millis, Moment};
 use crate::finding::{Check, Count, Finding, Level, Scope};
 use crate::observe::{Observations, outage};
 use crate::view::ReleaseView;
 
 /// The candidate's current ratio covers at least this many requests, so that a single error cannot tip it.
 const MIN_REQUESTS: u64 = 20;
+/// What a trial has seen of an idle version may be its cold start, and stands only this long.
+const TRIAL_LIFETIME: Millis = Millis::from_secs(30);
 
 #[derive(Debug, Clone, Default)]
 pub(crate) struct StableDiagnosis {
     last_seen: Option<StableFault>,
+    /// Whether it failed as a whole while it still had its users, and has not served since.
+    has_failed_in_service: bool,
+    /// When a trial last found it worse.
+    worse_at: Option<Moment>,
 }
 
 /// What the diagnosis needs to know of the trials.
@@ -52,10 +59,26 @@ impl StableDiagnosis {
                 )),
                 (found, None) => found,
             };
+            if !observed.capacity.has_had_all_users() && !view.release.promoted {
+                self.has_failed_in_service = outage::is_stable_out(observed, now)
+                    || self
+                        .last_seen
+                        .as_ref()
+                        .is_some_and(|it| it.scope == Scope::All);
+            }
+        } else if !self.has_failed_in_service
+            && self
+                .worse_at
+                .take_if(|at| now.since(*at) >= TRIAL_LIFETIME)
+                .is_some()
+        {
+            self.last_seen = None;
         }
     }
 
-    pub(crate) fn update(&mut self, update: StableUpdate) {
+    pub(crate) fn update(&mut self, update: StableUpdate, now: Moment) {
+        self.worse_at = matches!(update, StableUpdate::Worse(_)).then_some(now);
+        self.has_failed_in_service &= self.worse_at.is_some();
         self.last_seen = match update {
             StableUpdate::Worse(fault) => Some(fault),
             // The trial's few requests may have missed a broken endpoint.
@@ -69,6 +92,11 @@ impl StableDiagnosis {
     /// Whether the stable version had a fault when it last had users, however the candidate does now.
     pub(crate) const fn had_fault(&self) -> bool {
         self.last_seen.is_some()
+    }
+
+    /// Whether its failures are known not to be those of an idle slot, such as stale connections.
+    pub(crate) const fn has_failed_in_service(&self) -> bool {
+        self.has_failed_in_service
     }
 
     /// The fault. An outage counts only while the candidate does clearly better.

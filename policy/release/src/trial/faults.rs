@@ -35,6 +35,8 @@ pub(crate) struct Faults {
     last: Option<StepBackResult>,
     /// How often in a row the stable version has been worse.
     stable_worse_count: usize,
+    /// Whether it has failed its own users too. Otherwise a failed step back may only show that it was idle.
+    pub(super) is_stable_broken: bool,
 }
 
 #[derive(Debug, Clone)]
@@ -58,15 +60,15 @@ impl Faults {
         observed: &Observations,
     ) -> Option<&Finding> {
         let now = observed.ticked;
-        let is_excused = self.covering_result(observed).is_some_and(|result| {
-            matches!(
-                result.conclusion,
-                Conclusion::SharedFault | Conclusion::StableWorse
-            ) && !result.is_expired(view, now)
-        });
-        self.shown
-            .first()
-            .filter(|_| !is_excused && !outage::is_stable_out(observed, now))
+        let result = self
+            .covering_result(observed)
+            .filter(|it| !it.is_expired(view, now));
+        let is_excused = match result.map(|it| it.conclusion) {
+            Some(Conclusion::SharedFault) => true,
+            Some(Conclusion::StableWorse) => self.is_stable_broken,
+            _ => self.is_stable_broken && outage::is_stable_out(observed, now),
+        };
+        self.shown.first().filter(|_| !is_excused)
     }
 
     pub(crate) fn is_step_back_due(
@@ -152,7 +154,8 @@ impl Faults {
             let counts_errors = are_triggers_muted
                 || view.release.stable_failed.is_some()
                 || view.release.shared_fault.is_some()
-                || self.last_was(Conclusion::FaultEnded);
+                || self.last_was(Conclusion::FaultEnded)
+                || self.last_was(Conclusion::StableWorse);
             broken_endpoints(view, observed)
                 .into_iter()
                 .chain(excess_errors(view, observed).filter(|_| counts_errors))
