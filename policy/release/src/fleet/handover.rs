@@ -9,6 +9,7 @@ use super::proposal::Proposal;
 use crate::decide::{Inputs, Schedule, promotion};
 use crate::diagnose::declarations;
 use crate::duration::{Millis, Moment};
+use crate::finding::Measure;
 use crate::machine::{
     Action, Alert, Course, Event, Evidence, Phase, PhaseName, Release, Retry, StableNow,
 };
@@ -105,6 +106,12 @@ pub(super) fn add_advice(inputs: Inputs<'_>, after: &mut Release, now: Moment) {
             record.saturation = observed
                 .capacity
                 .saturation()
+                .or_else(|| {
+                    observed
+                        .capacity
+                        .slowdown()
+                        .filter(|_| is_only_slower(inputs))
+                })
                 .filter(|_| !has_broken_endpoint(inputs, now))
                 .or(record.saturation);
             if record.saturation.is_some() {
@@ -120,6 +127,15 @@ pub(super) fn add_advice(inputs: Inputs<'_>, after: &mut Release, now: Moment) {
         }
         Ordering::Equal => {}
     }
+}
+
+/// Whether all that speaks against the candidate is its latency.
+fn is_only_slower(Inputs { view, .. }: Inputs<'_>) -> bool {
+    let findings = view.findings();
+    !findings.is_empty()
+        && findings
+            .iter()
+            .all(|it| matches!(it.measure, Measure::Above(_)))
 }
 
 /// Whether one endpoint fails all its requests, which no overload does.

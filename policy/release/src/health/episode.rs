@@ -254,7 +254,10 @@ impl Episode {
     /// What speaks against the present move. The stable version's own users come first.
     fn setback(&self, pair: Pair<'_>, now: Moment) -> Option<Setback> {
         self.kept()?;
-        if let Some(harm) = self.baseline.harm(pair, self.moved_at, now) {
+        if let Some(harm) = self
+            .baseline
+            .harm(pair, self.is_stable_full(), self.moved_at, now)
+        {
             return Some(Setback::StableHarmed(harm));
         }
         let setback = pair.setback(&self.fault, self.moved_at, now)?;
@@ -299,8 +302,11 @@ impl Episode {
         let may_hang = moved.arrived() > 0
             && moved.ended() == 0
             && now.since(self.since) < HANG_TIMEOUT.saturating_mul(2);
+        let is_strained = throttle.is_full() && self.baseline.is_strained(pair, self.moved_at, now);
         match throttle.raised(load(pair, now), now) {
-            raised if raised != self.throttle && !may_hang => self.following(raised, now),
+            raised if raised != self.throttle && !may_hang && !is_strained => {
+                self.following(raised, now)
+            }
             _ => self,
         }
     }

@@ -187,7 +187,8 @@ impl Monitor {
             None if has_answered => Health::Serving,
             None => Health::Unknown,
         };
-        let is_same = discriminant(&health) == discriminant(&self.health);
+        let is_same = discriminant(&health) == discriminant(&self.health)
+            && (failing.is_some() || fault.is_some() == self.fault.is_some());
         let since = if is_same { self.since } else { now };
         let is_lasting = failing.is_some()
             && (sustained.is_some() || failing_since(since.after(RESTART)).is_some());

@@ -17,6 +17,8 @@ use crate::wilson;
 
 /// The evidence of harm, in nats. It is low, because a mistake costs the moved users only a few seconds.
 const MIN_EVIDENCE: f64 = 6.0;
+/// The same once the version has been full, which makes more harm likely.
+const REPEAT_EVIDENCE: f64 = 3.0;
 /// With less evidence than this, the harm is over.
 const CALM_EVIDENCE: f64 = 1.0;
 /// A severe harm shows in the shortest of these windows, and a mild one only in the longest.
@@ -24,6 +26,8 @@ const WINDOWS: [Millis; 4] = [NEWEST, RECENT, BASELINE_WINDOW, Millis::from_secs
 const NEWEST: Millis = Millis::new(1800);
 const RECENT: Millis = Millis::from_secs(10);
 const BASELINE_WINDOW: Millis = Millis::from_secs(60);
+/// A version that is nearly full sheds a burst at least this often.
+const STRAIN_WINDOW: Millis = Millis::from_secs(30);
 /// A baseline is only a sample, so the same fault may measure this much higher later.
 const TOLERANCE: f64 = 1.25;
 /// The moved requests show a full version by themselves if this many more of them time out or get 429.
@@ -81,8 +85,31 @@ impl Baseline {
         }
     }
 
+    /// Whether its users fare worse than this since a move, with or without evidence that rules chance out.
+    pub(super) fn is_strained(self, pair: Pair<'_>, moved_at: Moment, now: Moment) -> bool {
+        let counts = pair
+            .stable
+            .users
+            .since(moved_at.max(now.before(STRAIN_WINDOW)))
+            .counts();
+        self.limits(pair)
+            .iter()
+            .any(|it| (it.measure)(&counts).ratio() > it.ratio / TOLERANCE)
+    }
+
     /// The requests that show harm since a move.
-    pub(super) fn harm(self, pair: Pair<'_>, moved_at: Moment, now: Moment) -> Option<Count> {
+    pub(super) fn harm(
+        self,
+        pair: Pair<'_>,
+        was_full: bool,
+        moved_at: Moment,
+        now: Moment,
+    ) -> Option<Count> {
+        let nats = if was_full {
+            REPEAT_EVIDENCE
+        } else {
+            MIN_EVIDENCE
+        };
         let usual = pair.own.background.counts().unserved().ratio();
         let found = WINDOWS.into_iter().find_map(|window| {
             let begin = moved_at.max(now.before(window));
@@ -90,7 +117,7 @@ impl Baseline {
             let exceeded = self
                 .limits(pair)
                 .into_iter()
-                .find(|it| it.is_exceeded(own, MIN_EVIDENCE));
+                .find(|it| it.is_exceeded(own, nats));
             // A quiet stable version has too few requests of its own to show that it is full.
             let is_full =
                 || moved.exceeds(Counts::unserved, 2.0 * usual + MAX_UNSERVED, MIN_EVIDENCE);

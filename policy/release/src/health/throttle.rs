@@ -19,6 +19,8 @@ const SLOW_STEP: f64 = 1.15;
 const ONSET: Millis = Millis::from_secs(20);
 /// The first and the longest rest below a ceiling. One dominant caller makes each step to it a full overload.
 const REST: [Millis; 2] = [Millis::from_secs(60), Millis::from_secs(300)];
+/// The share rests below this fraction of a ceiling, because harm begins before it shows.
+const HEADROOM: f64 = 0.9;
 /// A ceiling no longer holds when this multiple of it does no harm.
 const OUTGROWN: f64 = 1.3;
 /// Nor does it when the other requests have fallen to this fraction, which is more than their usual variation.
@@ -164,7 +166,7 @@ impl Ceiling {
     fn step_after(&self, share: Share) -> (Share, Millis) {
         match scaled(share, SLOW_STEP) {
             next if share >= self.share => (next, SLOW_HOLD.saturating_mul(2)),
-            next if next >= scaled(self.share, 0.9) => (self.share, self.rest()),
+            next if next >= scaled(self.share, HEADROOM) => (self.share, self.rest()),
             next => (next, SLOW_HOLD),
         }
     }

@@ -125,8 +125,11 @@ impl Try {
 
     fn without_requests(&self, pair: Pair<'_>, now: Moment) -> Progress {
         let waited = now.since(self.changed);
+        // A reach that got a write last time will get one again, and each widening costs a revision.
+        let is_proven = self.reach.has_writes && self.reach == self.needed;
+        let patience = if is_proven { HANG_TIMEOUT } else { ROUND_TRIP };
         match self.wider() {
-            _ if waited < ROUND_TRIP => Progress::Pending,
+            _ if waited < patience => Progress::Pending,
             Some(reach) => Progress::Renewed(reach, self.ended),
             None if waited >= HANG_TIMEOUT && pair.moved.since(self.changed).ended() > 0 => {
                 Progress::Lost

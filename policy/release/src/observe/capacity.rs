@@ -7,10 +7,10 @@ use ombre_plan::share::Share;
 use crate::detect::queue;
 use crate::duration::{Millis, Moment};
 use crate::finding::Count;
-use crate::health::is_far_above;
 use crate::machine::Saturation;
 use crate::samples::{Ending, Histogram, Row, Sample};
 use crate::tick::{Side, Sides};
+use crate::wilson;
 
 /// A queue is looked for in spans of one tick, and in longer ones, which show a slight overload.
 const SPAN_TICKS: [usize; 2] = [1, 4];
@@ -26,6 +26,10 @@ const HEALTHY_RATIO: f64 = 0.08;
 const MIN_STEP_REQUESTS: u64 = 10;
 /// A full version still completes about as many requests as before. A broken one does not.
 const MIN_THROUGHPUT: f64 = 0.8;
+/// The evidence that a step has changed a ratio, in nats. It is low, because it only adds advice to a verdict.
+const MIN_EVIDENCE: f64 = 4.0;
+/// A request has waited for a worker if it took this fraction of the latency limit longer than the previous step's median.
+const MIN_DELAY: f64 = 0.025;
 
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Capacity {
@@ -36,16 +40,19 @@ pub(crate) struct Capacity {
     step: Step,
     last_healthy: Option<Step>,
     saturation: Option<Saturation>,
+    /// Set if its responses became slower with the newest step, though perhaps within the limit.
+    slowdown: Option<Saturation>,
 }
 
 /// The candidate's requests at one share.
-#[derive(Debug, Clone, Copy, Default)]
+#[derive(Debug, Clone, Default)]
 struct Step {
     share: Share,
     since: Moment,
     until: Moment,
     harmed: Count,
     completed: u64,
+    latency: Histogram,
 }
 
 impl Capacity {
@@ -72,21 +79,22 @@ impl Capacity {
             }
         }
         if share > self.step.share {
-            self.last_healthy = Some(self.step)
-                .filter(Step::is_healthy)
-                .or(self.last_healthy);
+            if self.step.is_healthy() {
+                self.last_healthy = Some(self.step.clone());
+            }
             self.step = Step {
                 share,
                 since: now,
                 ..Step::default()
             };
-            self.saturation = None;
+            (self.saturation, self.slowdown) = (None, None);
         } else if share == self.step.share {
             self.step.add(&samples.candidate, candidate_rows, now);
             self.saturation = self
                 .saturation
                 .filter(|_| !self.step.is_healthy())
                 .or_else(|| self.find_saturation(now));
+            self.slowdown = self.slowdown.or_else(|| self.find_slowdown(limit, now));
         }
         is_new
     }
@@ -97,6 +105,10 @@ impl Capacity {
 
     pub(crate) const fn saturation(&self) -> Option<Saturation> {
         self.saturation
+    }
+
+    pub(crate) const fn slowdown(&self) -> Option<Saturation> {
+        self.slowdown
     }
 
     /// The candidate's failed, shed and slow requests at its highest share.
@@ -141,15 +153,36 @@ impl Capacity {
     }
 
     fn find_saturation(&self, now: Moment) -> Option<Saturation> {
-        let healthy = self.last_healthy?;
+        let healthy = self.last_healthy.as_ref()?;
         let sheds = now.since(self.step.since) <= ONSET
-            && is_far_above(self.step.harmed, HEALTHY_RATIO / 2.0)
+            && self.step.harmed.ratio() >= HEALTHY_RATIO
+            && wilson::contrast(self.step.harmed.pair(), healthy.harmed.pair()) >= MIN_EVIDENCE
             && self.step.throughput() >= MIN_THROUGHPUT * healthy.throughput();
+        (sheds || self.is_queueing(Side::Candidate, now)).then(|| self.rates(healthy))
+    }
+
+    fn find_slowdown(&self, limit: Millis, now: Moment) -> Option<Saturation> {
+        let healthy = self
+            .last_healthy
+            .as_ref()
+            .filter(|_| now.since(self.step.since) <= ONSET)?;
+        let delayed_ms = healthy.latency.quantile(0.5)? + MIN_DELAY * limit.get() as f64;
+        let delayed = |step: &Step| {
+            (
+                step.latency.above(1000.0 * delayed_ms),
+                step.latency.total(),
+            )
+        };
+        (wilson::contrast(delayed(&self.step), delayed(healthy)) >= MIN_EVIDENCE)
+            .then(|| self.rates(healthy))
+    }
+
+    fn rates(&self, healthy: &Step) -> Saturation {
         let offered = healthy.throughput() * self.step.share.fraction() / healthy.share.fraction();
-        (sheds || self.is_queueing(Side::Candidate, now)).then(|| Saturation {
+        Saturation {
             healthy_rate: healthy.throughput().ceil() as u64,
             failing_rate: offered.ceil() as u64,
-        })
+        }
     }
 }
 
@@ -157,6 +190,7 @@ impl Step {
     fn add(&mut self, sample: &Sample, rows: &[Row], now: Moment) {
         self.until = now;
         if let Sample::Counted(counts) = sample {
+            self.latency.merge(&counts.latency);
             let shed = rows
                 .iter()
                 .map(|row| row.count(|it| it == Ending::TooMany))
