@@ -169,7 +169,7 @@ mod tests {
                 "(b1) b1 b1 (c4) c4",
             ),
             (
-                "stable cannot take over",
+                "stable cannot serve the users",
                 "a,b a,b a0,c! a!,c a~,c",
                 "(b1) b1 b1 b1 (c5)",
             ),

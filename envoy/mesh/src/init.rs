@@ -64,7 +64,7 @@ impl Run<'_> {
         }
         ensure!(
             !claimed.is_empty() || routes.is_empty() || is_update,
-            "it has no rule that leads to a Service and that a Release can take over{}",
+            "it has no rule that leads to a Service and that a Release can bind to{}",
             String::from_iter(outcome.left.iter().map(|rule| format!("; {rule}")))
         );
         let mut all = input
@@ -271,7 +271,7 @@ impl Run<'_> {
             .find(|(name, _)| !found.contains(*name))
         {
             bail!(
-                "no rule that a Release can take over leads to `{name}`: run `ombre init` without --service for details"
+                "no rule that a Release can bind to leads to `{name}`: run `ombre init` without --service for details"
             );
         }
         let (proposals, left) = proposal::propose(offers, routes, setup)?;

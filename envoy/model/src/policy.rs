@@ -21,7 +21,7 @@ const HEAD: &str = "# Written by `ombre init`: every request goes where Envoy se
 apiVersion: ombre/v1
 services:
 ";
-const EXAMPLE: &str = "  # This Envoy has no route that a policy can take over: this is an example.
+const EXAMPLE: &str = "  # This Envoy has no route that a policy can bind to: this is an example.
   - name: my-service
     bind: [my_service]
     versions: [{ name: v1, cluster: my_service }]

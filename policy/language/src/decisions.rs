@@ -341,7 +341,7 @@ fn override_with(
         } else if leads_to(&holds.degraded, to, version) {
             let candidate = service.candidate().map_or(to, |candidate| &candidate.name);
             at.warning(format!(
-                "`{version}` has taken over for `{candidate}`, which was rolled back: `ombre set-weight {} 100 --reason WHY` gives `{candidate}` the users again",
+                "`{version}` serves the users of `{candidate}`, which was rolled back: `ombre set-weight {} 100 --reason WHY` gives `{candidate}` the users again",
                 service.name
             ));
         } else {

@@ -287,7 +287,7 @@ fn why(routed: &RoutedTrace, trace: &Trace) -> String {
         Reason::Color => format!("the color {} maps to it", routed.color),
         Reason::Experiment => "the experiment group selects it".to_owned(),
         Reason::Rollout => "the unit is in the candidate's share".to_owned(),
-        Reason::Diverted => "the unit is in the candidate's share, but a test serves this unit or route from the stable version".to_owned(),
+        Reason::Diverted => "the unit is in the candidate's share, but a trial serves this unit or route from the stable version".to_owned(),
         Reason::Breaker => "the request would get the candidate, but the local breaker of this Envoy is open".to_owned(),
         Reason::RouteVersion => "ROUTE_VERSION makes it the default".to_owned(),
         Reason::Default => "it is the default version".to_owned(),

@@ -268,7 +268,7 @@ pub(crate) struct ParsedVersion {
     /// What its requests get while its cluster has no host. Default: `fail`.
     #[serde(default)]
     pub(crate) on_no_hosts: OnNoHosts,
-    /// The version that takes over while this one fails. It must be able to answer this one's requests, writes included.
+    /// The version that this one fails over to. It must be able to answer this one's requests, writes included.
     /// Needs `degrade`. Default: ombre only alerts.
     pub(crate) degrade_to: Option<DegradeTo>,
 }

@@ -1,6 +1,8 @@
 //! Every example of a policy in the manual loads, and every field of the language has an example.
 #![expect(clippy::panic, reason = "a test that cannot go on must stop")]
 
+mod plan;
+
 use std::collections::BTreeSet;
 
 use ombre_language::decisions::Overrides;

@@ -23,7 +23,7 @@ pub(super) fn print(envoy: SocketAddr, page: SocketAddr) {
     let staged = format!("curl -si -H 'x-stage: v2' {envoy}{PATH}");
     let press =
         |button| format!("curl -sS -H 'content-type: application/json' -d '\"{button}\"' {page}");
-    println!("\nBreak v2, and watch v1 take over:");
+    println!("\nBreak v2, and watch it fail over to v1:");
     for (command, effect) in [
         (&request, "v2 answers: the path asks for it"),
         (&press("break_v2"), "v2 now fails every request"),

@@ -50,7 +50,7 @@ pub enum Phase {
     Finishing,
     /// The candidate is losing its users.
     FailingBack,
-    /// The stable version has taken over.
+    /// The candidate was rolled back.
     FailedBack,
 }
 

@@ -231,7 +231,7 @@ impl<'a> Survey<'a> {
             Outlook::Reconciling,
             Failure::new(
                 "Adopting",
-                format!("ombre is taking over the Deployment `{name}`"),
+                format!("ombre is adopting the Deployment `{name}`"),
             ),
         )
     }

@@ -296,7 +296,7 @@ spec:
                         type: array
                     type: object
                   fallback:
-                    description: "The version that takes over when the candidate fails. Default: the service's default version."
+                    description: "The version that a failing candidate is rolled back to. Default: the service's default version."
                     type: string
                   guardrails:
                     description: Values of other systems that must keep to their limits.
@@ -935,7 +935,7 @@ spec:
                       type: string
                     degrade_to:
                       description: |-
-                        The version that takes over while this one fails. It must be able to answer this one's requests, writes included.
+                        The version that this one fails over to. It must be able to answer this one's requests, writes included.
                         Needs `degrade`. Default: ombre only alerts.
                       enum:
                       - stable

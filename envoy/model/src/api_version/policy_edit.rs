@@ -131,7 +131,7 @@ impl ApiVersion<'_> {
         let indent = " ".repeat(head.len() - head.trim_start().len());
         let (name, cluster) = (self.name, scalar(&self.cluster_name()));
         let comment = [
-            format!("# Lets the stable version take over while {name} fails."),
+            format!("# Lets {name} fail over to the stable version."),
             format!(
                 "# Turn it on only if the stable version can answer {name}'s requests, writes included."
             ),

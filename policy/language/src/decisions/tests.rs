@@ -266,7 +266,7 @@ fn override_against_a_fail_back_names_the_way_out() {
         panic!("{:?}", decided.without_effect)
     };
     assert_eq!(problem.path, "services.shop.degraded.v1");
-    let expected = "`v1` has taken over for `v2`, which was rolled back: `ombre set-weight shop 100 --reason WHY` gives";
+    let expected = "`v1` serves the users of `v2`, which was rolled back: `ombre set-weight shop 100 --reason WHY` gives";
     assert!(problem.message.starts_with(expected), "{}", problem.message);
 }
 

@@ -52,7 +52,7 @@ impl Degrade {
             let (name, other, cluster) = (&candidate.name, &stable.name, &stable.cluster);
             if name == other {
                 fallback_at.error(format!(
-                    "`{name}` is the candidate: name the version that takes over when it fails"
+                    "`{name}` is the candidate: name the version that it is rolled back to"
                 ));
             } else if candidate.cluster == *cluster {
                 at.error(format!("`{name}` and `{other}` have the same cluster `{cluster}`: evidence is counted by cluster, so give each its own"));

@@ -95,10 +95,10 @@ pub(super) fn check_degrade_to(at: &Field<'_>, raw: &ParsedService, service: &Se
             at.error("cannot be used in a slot, whose failing builds are rolled back: remove it");
         } else if number == service.default {
             at.error(
-                "cannot be used on the default version, from which no other takes over: remove it",
+                "cannot be used on the default version, which has no version to fail over to: remove it",
             );
         } else if Some(number) == fallback {
-            at.error("cannot be used on `degrade.fallback`, from which no other version takes over: remove it");
+            at.error("cannot be used on `degrade.fallback`, which has no version to fail over to: remove it");
         } else if service.degrade.is_none() {
             at.error(format!("needs `degrade`, without which nothing judges `{name}`: add `degrade: {{}}` to the service"));
         } else if stable_clusters.contains(&Some(cluster)) {

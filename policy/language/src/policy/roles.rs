@@ -142,7 +142,7 @@ fn check_references(at: &Field<'_>, raw: &ParsedService, slots: &[String]) -> bo
     if has_fallback {
         at.key("degrade")
             .key("fallback")
-            .error("cannot be used with `slots`, where the stable slot takes over: remove it");
+            .error("cannot be used with `slots`, where a build is rolled back to the stable slot: remove it");
     }
     named.is_empty() && !has_fallback
 }

@@ -129,7 +129,7 @@ impl Service {
         self.rollout.as_ref().or(self.slot_rollout.as_ref())
     }
 
-    /// The version that takes over when the candidate fails.
+    /// The version that a failing candidate is rolled back to.
     pub(crate) fn stable(&self) -> Option<&Version> {
         let fallback = self.degrade.as_ref().and_then(|degrade| degrade.fallback);
         self.version(fallback.unwrap_or(self.default))

@@ -139,7 +139,7 @@ pub struct RawVersion {
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RawDegrade {
-    /// The version that takes over when the candidate fails. Default: the service's default version.
+    /// The version that a failing candidate is rolled back to. Default: the service's default version.
     pub fallback: Option<String>,
     /// Rolls back when a weighted score of traffic, latency and errors is too high.
     pub score: Option<RawScore>,

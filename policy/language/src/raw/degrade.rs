@@ -18,7 +18,7 @@ use super::percent::Percent;
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct ParsedDegrade {
-    /// The version that takes over when the candidate fails. Default: the service's default version.
+    /// The version that a failing candidate is rolled back to. Default: the service's default version.
     pub(crate) fallback: Option<String>,
     /// Rolls back when a weighted score of traffic, latency and errors is too high.
     pub(crate) score: Option<RawScore>,
@@ -265,7 +265,7 @@ pub struct RawDrain {
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RawSyncLog {
-    /// The `http` or `https` address that applies one entry to the version that takes over.
+    /// The `http` or `https` address that applies one entry to the stable version.
     pub apply_url: Option<String>,
     /// Syncs in both directions, in place of `apply_url`: for the two versions or slots by name, the address that applies
     /// one entry to its store.

@@ -88,7 +88,7 @@ pub enum OnNoHosts {
     Default,
 }
 
-/// Which version takes over while another one fails.
+/// The version that a failing one fails over to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum DegradeTo {
