@@ -3,6 +3,7 @@
 //! A release leaves a dozen entries. Each is reduced to a [`Fact`], and a [`Ledger`] folds the facts of a service into one
 //! record for each release. Nothing else is stored, so the releases of earlier versions have records too.
 
+mod dismissal;
 mod fact;
 mod ledger;
 
@@ -15,8 +16,9 @@ use ombre_release::duration::Moment;
 
 use crate::access::ServicePatterns;
 use crate::store::{HistoryEntry, HistoryQuery, Store, StoreError};
+pub(crate) use dismissal::Dismissal;
 use fact::Fact;
-pub(crate) use fact::{BuildDetail, USUAL_REASON};
+pub(crate) use fact::{BuildDetail, Evacuation, FinalVerdict, USUAL_REASON};
 use ledger::Ledger;
 
 const PAGE: u32 = 100;

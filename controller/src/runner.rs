@@ -102,9 +102,10 @@ impl Runner {
                 })
         };
         let may_take_over = status.jobs.as_ref().is_some_and(is_unambiguous);
+        let names_stable = build.is_some() && build == slots.stable.build;
         let build = build.or_else(|| previous.clone());
-        let takes_over =
-            is_urgent || may_take_over && build.is_some() && build != slots.stable.build;
+        let takes_over = is_urgent
+            || may_take_over && build.is_some() && (names_stable || build != slots.stable.build);
         if slots.usage == SlotUsage::Candidate && slots.spare.build != build && !takes_over {
             return Err(UndoError::Releasing(
                 slots.spare.clone(),
@@ -117,7 +118,10 @@ impl Runner {
         let (goal, step) = match (&build, state) {
             (None, _) if status.can_undo => (Goal::Undo, Step::Switch),
             (None, _) => return Err(UndoError::NoPrevious(slots.stable.clone())),
-            (_, Some(BuildState::Promoted)) if slots.stable.build != build => {
+            (_, Some(BuildState::Promoted))
+                if slots.stable.build != build
+                    || slots.usage == SlotUsage::Candidate && slots.spare.build != build =>
+            {
                 (Goal::Undo, Step::Reserve)
             }
             // A build that was undone gets a canary again.
@@ -147,6 +151,21 @@ impl Runner {
     /// Whether its build is the stable one.
     pub(crate) fn is_stable(&self, status: &BuildsStatus) -> bool {
         status.view.slots.stable.build == self.build
+    }
+
+    /// Checks the answer to [`Step::Reserve`]. A controller before 0.5.0 lets a release go on beside an undo to the stable build.
+    pub(crate) fn check_reserved(&self, status: &BuildsStatus) -> Result<(), UndoError> {
+        let slots = &status.view.slots;
+        if self.goal == Goal::Undo
+            && slots.usage == SlotUsage::Candidate
+            && slots.spare.build != self.build
+        {
+            return Err(UndoError::Releasing(
+                slots.spare.clone(),
+                slots.service.clone(),
+            ));
+        }
+        Ok(())
     }
 
     /// Goes on after a step has succeeded. `status` is the controller's last answer.

@@ -56,7 +56,7 @@ pub struct VersionHealth {
 pub struct VersionTraffic {
     /// The end of the span, in Unix milliseconds.
     pub at: u64,
-    /// The requests that it serves in a second, including those that it has taken over.
+    /// The requests that it serves in a second, including those that have failed over to it.
     pub requests_per_second: f64,
     /// Its requests that the stable version serves in a second.
     pub moved_per_second: f64,

@@ -44,7 +44,7 @@ pub(super) async fn get(
         ("expect" = Option<Vec<String>>, Query, description = "with `release`: an intended change, like `GET /legacy/** 404`; repeatable"),
         ("wait" = Option<bool>, Query, description = "with `reserve`: answer 423 while users may still need the slot; implied by `rollout.home` and `rollout.watch`"),
         ("undo" = Option<bool>, Query, description = "with `lease=take`: the deployment is for an undo"),
-        ("heartbeat" = Option<bool>, Query, description = "with `release`: another job may take over unless `reserve` with `lease=renew&heartbeat=true` follows every 20 seconds"),
+        ("heartbeat" = Option<bool>, Query, description = "with `release`: another job may preempt it unless `reserve` with `lease=renew&heartbeat=true` follows every 20 seconds"),
         ("urgent" = Option<bool>, Query, description = "the build is a hotfix: it overtakes other jobs, and skips the schedule"),
         ("drain" = Option<String>, Query, description = "with `reserve`: answer 423 while the slot has open requests, for at most this duration"),
         ("ready" = Option<String>, Query, description = "with `lease=renew`: filters probe the slot at this URL, or for any answer if it is empty"),
@@ -134,7 +134,8 @@ async fn view(app: &App, principal: &Principal, name: &str) -> Result<BuildsStat
     let mut status = builds_status(name, &slots, release);
     status.view.envoys = Running { serving, running };
     status.view.failed_peers = failed_peers(&snapshot, principal, name);
-    app.releases.add_progress(name, &slots, &mut status);
+    app.releases
+        .add_progress(name, &slots, release, &mut status);
     let release_time = active.compiled.policy.release_time_of(name);
     status.release_seconds = release_time.map(|it| it.get() / 1000);
 

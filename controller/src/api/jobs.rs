@@ -42,18 +42,19 @@ pub(super) async fn cancel(
     let mut answer = Cancellation::default();
     answer.text = text
         .inspect_err(|error| record_unstored(&app, &principal, "cancel", Some(&service), error))?;
-    answer.jobs = all(&app.active()?.compiled, |name| name == service);
+    answer.jobs = all(&app, &app.active()?.compiled, |name| name == service);
     Ok(Json(answer))
 }
 
 /// The jobs of the services that `is_shown` accepts.
-pub(super) fn all(compiled: &Compiled, is_shown: impl Fn(&str) -> bool) -> Vec<JobView> {
+pub(super) fn all(app: &App, compiled: &Compiled, is_shown: impl Fn(&str) -> bool) -> Vec<JobView> {
+    let snapshot = app.releases.snapshot();
     let shown = compiled
         .slots
         .builds
         .iter()
         .filter(|(name, _)| is_shown(name));
     shown
-        .flat_map(|(service, slots)| job_views(service, slots))
+        .flat_map(|(service, slots)| job_views(service, slots, snapshot.release(service)))
         .collect()
 }

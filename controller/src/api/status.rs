@@ -110,7 +110,9 @@ pub async fn status(
             .as_ref()
             .map(|active| policy_status(&app, active, &snapshot, &principal)),
         jobs: status.active.as_ref().map_or_else(Vec::new, |active| {
-            super::jobs::all(&active.compiled, |name| principal.services.contain(name))
+            super::jobs::all(&app, &active.compiled, |name| {
+                principal.services.contain(name)
+            })
         }),
         health: app.health(Detail::Current, |service| {
             principal.services.contain(service)

@@ -20,6 +20,7 @@ use super::endpoint_table;
 use super::exit::Ended;
 use super::output::OutputFormat;
 use super::screen::Screen;
+use crate::release_log::Dismissal;
 use crate::terminal::{escaped, exemplar};
 use crate::timestamp::short;
 
@@ -64,7 +65,12 @@ pub(super) fn print(
             "was inconclusive at {since}; {stable} is stable. Use `--retry` to release it again"
         ),
         BuildState::Failed => {
-            format!("failed at {since}; {stable} is stable. Use `--retry` to release it again")
+            let ended = match evidence.first().and_then(Dismissal::of) {
+                Some(Dismissal::Cancelled(_)) => "was cancelled".to_owned(),
+                Some(Dismissal::Replaced(by)) => format!("was replaced by build {}", escaped(by)),
+                None => "failed".to_owned(),
+            };
+            format!("{ended} at {since}; {stable} is stable. Use `--retry` to release it again")
         }
         BuildState::Undone => {
             format!("was undone at {since}; {stable} is stable. Use `--retry` to release it again")
@@ -178,9 +184,20 @@ fn fail_back(client: &ControllerClient, service: &str, build: &Build) -> Option<
     entries.rfind(|entry| state_after(entry).is_some_and(is_its))
 }
 
+/// The entry of the promotion, with the verdict from the end of the watch. Controllers before 0.5.0 store none.
 fn promotion(client: &ControllerClient, service: &str, build: &Build) -> Option<HistoryEntry> {
     let mut entries = history(client, service, "promoted")?.into_iter();
-    entries.find(|entry| entry.at <= build.since)
+    let mut promotion = entries.find(|entry| entry.at <= build.since)?;
+    let swaps = history(client, service, "build").unwrap_or_default();
+    let mut own = swaps
+        .iter()
+        .filter(|entry| (promotion.at..=build.since).contains(&entry.at));
+    let verdict = own.find_map(|entry| entry.detail.get("verdict")?.as_object().cloned());
+    promotion
+        .detail
+        .as_object_mut()?
+        .extend(verdict.unwrap_or_default());
+    Some(promotion)
 }
 
 /// Newest first.

@@ -21,6 +21,8 @@ pub(super) struct Waiting {
     /// Lines that follow the status.
     pub(super) details: Vec<String>,
     pub(super) view: Option<View>,
+    /// A fault that the command can only wait out. A log has it once, and nothing else until it is over.
+    pub(super) incident: Option<String>,
 }
 
 /// Where progress goes.
@@ -35,6 +37,7 @@ pub(super) struct Log {
     event: String,
     topic: String,
     warnings: Vec<String>,
+    is_in_incident: bool,
 }
 
 impl Printer {
@@ -45,6 +48,7 @@ impl Printer {
             event: String::new(),
             topic: String::new(),
             warnings: Vec::new(),
+            is_in_incident: false,
         })
     }
 
@@ -72,6 +76,20 @@ impl Printer {
 }
 
 impl Log {
+    /// Prints the beginning of an incident, and a heartbeat. Returns whether it lasts.
+    fn follow_incident(&mut self, incident: Option<String>) -> bool {
+        let was_known = std::mem::replace(&mut self.is_in_incident, incident.is_some());
+        match incident {
+            Some(text) if !was_known => self.output.remark(escaped(&text)),
+            Some(_) if self.printed.elapsed() >= HEARTBEAT => self
+                .output
+                .remark("still waiting for both builds to be healthy"),
+            _ => return self.is_in_incident,
+        }
+        self.printed = Instant::now();
+        true
+    }
+
     fn print(&mut self, waiting: Waiting) {
         let Waiting {
             event,
@@ -79,7 +97,12 @@ impl Log {
             is_routine,
             details,
             view,
+            incident,
         } = waiting;
+        if self.follow_incident(incident) {
+            self.event = event;
+            return;
+        }
         if !event.is_empty() && event != self.event {
             self.output.remark(escaped(&event));
             self.event = event;

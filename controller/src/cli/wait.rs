@@ -10,7 +10,7 @@ use ombre_api::views::Page;
 use ombre_plan::outcomes::Exemplar;
 use ombre_plan::share::Share;
 use ombre_release::builds::{Build, BuildState};
-use ombre_release::duration::Millis;
+use ombre_release::duration::{Millis, Moment};
 use ombre_release::machine::{BuildRecord, PhaseName};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -59,7 +59,7 @@ pub enum WaitFor {
     Stable,
     /// The candidate serves all users.
     Promoted,
-    /// The stable version has taken over.
+    /// The candidate was rolled back.
     FailedBack,
 }
 
@@ -113,6 +113,7 @@ struct State {
     #[serde(default)]
     promoted: bool,
     serial: Option<u64>,
+    shared_fault: Option<Moment>,
     #[serde(default)]
     record: Box<BuildRecord>,
 }
@@ -144,7 +145,8 @@ impl Standing {
         let goes_on = self.phase == PhaseName::Ramping
             || self.phase == PhaseName::Stable && self.share == Share::FULL;
         Waiting {
-            event: format!("{service}: {why}"),
+            incident: self.state.shared_fault.filter(|_| self.phase == PhaseName::Suspect).map(|_| format!("{service}: the builds are both failing, so a rollback would not help; waiting at {}: look for a shared cause, and see `ombre status {service}`", self.share)),
+event: format!("{service}: {why}"),
             status: format!("waiting at {}; next: {}", self.share, self.next),
             is_routine: goes_on && !has_findings && held_by.is_empty() && needs_person.is_empty(),
             details: needs_person,
@@ -438,6 +440,7 @@ mod tests {
                 promoted: false,
                 waits,
                 serial: None,
+                shared_fault: None,
                 record: Box::default(),
             },
             account: Account::default(),

@@ -10,6 +10,7 @@ mod rows;
 
 pub(crate) use failures::FailuresByEnvoy;
 pub use inbox::OutcomeInbox;
+pub(crate) use lanes::Omissions;
 pub(super) use lanes::{LaneEvidence, LaneTallies, append};
 pub(crate) use reporters::Reported;
 pub(super) use reporters::Reporters;

@@ -11,7 +11,7 @@ use ombre_release::settings::EvidenceSource;
 
 use super::chains::ChainMonitor;
 use super::collector::Collected;
-use super::outcomes::{LaneEvidence, LaneTallies, ReleaseTallies, append};
+use super::outcomes::{LaneEvidence, LaneTallies, Omissions, ReleaseTallies, append};
 use super::statistics::{ReleaseStatistics, envoys_serving};
 use super::totals::Coverage;
 
@@ -60,7 +60,7 @@ impl ReleaseCounters {
         let judged = reported.filter(|_| evidence.source == EvidenceSource::Filter);
         let is_due = now.after(Millis::new(evidence.interval.get() / EARLY)) >= self.due;
         if let Some(reported) = judged {
-            self.lanes.add(service, spec, reported);
+            self.lanes.add(service, member, reported);
         }
         let lanes = if is_due && !all.early {
             self.lanes
@@ -129,6 +129,10 @@ impl ReleaseCounters {
         self.since_last(spec, collected, true, &Outcomes::default())
             .0
             .stable
+    }
+
+    pub(crate) const fn omissions(&self) -> Omissions {
+        self.lanes.omissions
     }
 
     /// What Envoy's statistics cannot show of the release, and how to change that.

@@ -4,10 +4,12 @@ use ombre_api::history::HistoryEvent;
 use ombre_api::releases::ReleaseResult;
 use ombre_plan::share::Share;
 use ombre_release::duration::Moment;
+use ombre_release::evidence::EndpointTable;
 use ombre_release::machine::PhaseName;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+use super::dismissal::Dismissal;
 use crate::store::{HistoryEntry, NewEntry};
 
 /// What `ombre release` records without `--reason`.
@@ -61,6 +63,28 @@ pub(crate) struct BuildDetail {
     /// Why that job has failed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) cause: Option<String>,
+    /// For a build that has become stable.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) verdict: Option<FinalVerdict>,
+    /// For the alert that users have left a dead canary.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) evacuation: Option<Evacuation>,
+}
+
+/// What was seen of a build from its first user to the end of its watch.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct FinalVerdict {
+    pub(crate) text: String,
+    pub(crate) endpoints: EndpointTable,
+}
+
+/// What became of the canary's build.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Evacuation {
+    /// Home already had it.
+    Arrived(String),
+    Undone(String),
 }
 
 impl BuildDetail {
@@ -96,6 +120,12 @@ impl Event {
                 Some(Self::Begun(attempt.build_id.unwrap_or(attempt.candidate)))
             }
             HistoryEvent::Promoted { .. } => Some(Self::Promoted),
+            HistoryEvent::Alert(_) => Some(
+                match BuildDetail::deserialize(&entry.detail).ok()?.evacuation? {
+                    Evacuation::Arrived(build) => Self::Stable(build, ReleaseResult::Promoted),
+                    Evacuation::Undone(build) => Self::Undone(build),
+                },
+            ),
             HistoryEvent::Build { command, build, .. } => Self::of_build(
                 &command,
                 build,
@@ -113,6 +143,9 @@ impl Event {
                         .then_some(Self::Resumed);
                 }
                 let result = match state.read() {
+                    _ if matches!(Dismissal::of(entry), Some(Dismissal::Replaced(_))) => {
+                        ReleaseResult::Superseded
+                    }
                     Some(state) if state.record.inconclusive => ReleaseResult::Withdrawn,
                     _ => ReleaseResult::RolledBack,
                 };

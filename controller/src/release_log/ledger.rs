@@ -55,7 +55,7 @@ impl Ledger {
                 self.records.get_mut(self.current?)?.users_affected = *users;
                 self.set(*result, cause.clone(), &fact)
             }
-            (Event::Resumed, Some(RolledBack | Withdrawn | Cancelled)) => {
+            (Event::Resumed, Some(RolledBack | Withdrawn | Cancelled | Superseded)) => {
                 self.set(Running, None, &fact)
             }
             (Event::Undone(build), _) => self.undo(build, &fact),

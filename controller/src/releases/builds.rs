@@ -21,6 +21,7 @@ use ombre_release::jobs::{Event, Offer};
 use tracing::{debug, info};
 
 use super::sentences::builds::{self as sentences, Commanded};
+use super::sentences::jobs::hold;
 use super::{CommandError, Engine, ForeignPeer, Handle, Message};
 use crate::experiments::commands::announce;
 use crate::policies::compiled::Compiled;
@@ -174,6 +175,11 @@ impl Engine {
                 step = self.step_jobs(service, &slots, gives_up);
                 *cause
             }
+            error @ BuildError::Queued(..)
+                if let Some(hold) = self.release(service).and_then(|it| hold(service, it)) =>
+            {
+                BuildError::Held(error.into(), hold)
+            }
             error => error,
         };
         self.carry_out_step(signed, &step).await?;
@@ -198,6 +204,7 @@ impl Engine {
         if let Some(refusal) = slots.job_table().refusal(&signed.applicant(), stable) {
             return Err(refusal.into());
         }
+        self.undo_candidate(signed).await?;
         self.vacate_canary(signed).await?;
         self.leave_unready_home(signed).await?;
         if let Intent::UndoTo(build) = intent {

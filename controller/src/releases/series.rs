@@ -134,9 +134,11 @@ impl ReleaseSeries {
         let (settings, steps) = (&member.spec.settings, &member.spec.rules.steps);
         let is_judged = member.is_judged();
         let limits = (is_judged && settings.sustained.is_some()).then_some(&settings.limits);
+        // The stable version's own errors raise the threshold in force.
+        let breach = member.judgement.as_ref().and_then(|it| it.breach);
         self.limits = SeriesLimits {
             steps: steps.iter().map(|step| step.as_percent()).collect(),
-            errors: limits.map(|it| it.errors),
+            errors: limits.map(|it| breach.map_or(it.errors, |breach| breach.errors.limit)),
             latency_ms: limits.map(|it| it.latency.get()),
             drift: settings
                 .drift

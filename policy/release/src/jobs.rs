@@ -114,6 +114,12 @@ impl JobTable {
                 .any(|job| job.has_build(build) && may_come(job))
     }
 
+    /// Whether a runner has just returned from a silence that it shared with others, which may be about to return too.
+    #[must_use]
+    pub fn is_regrouping(&self, now: Moment) -> bool {
+        self.queue().any(|job| matches!(job.stage, Stage::Queued { returned: Some(at) } if now.since(at) < machine::REGROUP))
+    }
+
     /// Whether this released build has lost the job that would bring it home.
     #[must_use]
     pub fn is_abandoned(&self, build: &str) -> bool {

@@ -35,7 +35,7 @@ pub struct Attempt {
     pub candidate: String,
     /// Its build, if the policy names one.
     pub build_id: Option<String>,
-    /// The version that takes over when the candidate fails.
+    /// The version that a failing candidate is rolled back to.
     pub stable: String,
 }
 

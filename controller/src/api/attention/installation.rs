@@ -66,7 +66,7 @@ fn gone(controller: &Controller) -> Option<Attention> {
         span(Millis::from_secs(controller.silent_seconds)),
     );
     let text = format!(
-        "the controller `{name}` has not reached the database for {silence}, so it cannot take over: restart it, or check its connection"
+        "the controller `{name}` has not reached the database for {silence}, so it cannot become the leader: restart it, or check its connection"
     );
     (controller.state == ControllerState::Gone).then(|| Attention::new(name, text))
 }

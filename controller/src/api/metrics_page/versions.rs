@@ -53,7 +53,7 @@ impl Collector for VersionMetrics {
         )?;
         out.gauges(
             "version_requests_per_second",
-            "Requests that the version serves, including those that it has taken over",
+            "Requests that the version serves, including those that have failed over to it",
             self.each(|it| (it.health != "not_counted").then_some(it.traffic.requests_per_second)),
         )?;
         out.gauges(

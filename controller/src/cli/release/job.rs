@@ -124,7 +124,10 @@ impl Job<'_> {
         pipeline.sender.request.build.clone_from(&self.runner.build);
         pipeline.sender.request.retry = self.runner.retry;
         match self.runner.step() {
-            Step::Reserve => self.status = pipeline.reserve()?,
+            Step::Reserve => {
+                self.status = pipeline.reserve()?;
+                self.runner.check_reserved(&self.status)?;
+            }
             Step::Deploy(slot) => {
                 pipeline.remark(deployment(pipeline.build(), slot));
                 self.has_deployed = true;

@@ -6,9 +6,9 @@ use std::mem::take;
 
 use ombre_plan::outcomes::sample_of;
 use ombre_release::duration::Moment;
-use ombre_release::fleet::{Member, ReleaseSpec};
+use ombre_release::fleet::Member;
 use ombre_release::lane::{LaneFacts, LaneFilter};
-use ombre_release::samples::{Details, Outcomes};
+use ombre_release::samples::{Details, Outcomes, Row};
 
 use super::{ReleaseTallies, Reported};
 
@@ -17,7 +17,27 @@ const MAX_LANES: usize = 1024;
 
 /// The lanes of one release.
 #[derive(Clone, Debug, Default)]
-pub(in crate::evidence) struct LaneTallies(BTreeMap<LaneKey, Lane>);
+pub(in crate::evidence) struct LaneTallies {
+    lanes: BTreeMap<LaneKey, Lane>,
+    pub(in crate::evidence) omissions: Omissions,
+}
+
+/// The requests that a verdict cannot vouch for.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Omissions {
+    /// Those of the candidate whose failure or refusal was put down to their lane.
+    pub(crate) excused: u64,
+    /// The moved requests while the candidate had users, and those of them whose slot the rollout has chosen.
+    moved: u64,
+    compared: u64,
+}
+
+impl Omissions {
+    /// The moved requests that older filters have kept from the candidate. A few are always still open.
+    pub(crate) fn bypassing(self) -> Option<u64> {
+        Some(self.moved.saturating_sub(self.compared)).filter(|missing| *missing > self.moved / 5)
+    }
+}
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum LaneKey {
@@ -41,14 +61,17 @@ struct Lane {
 }
 
 impl LaneTallies {
-    pub(in crate::evidence) fn add(
-        &mut self,
-        service: &str,
-        spec: &ReleaseSpec,
-        reported: &Reported,
-    ) {
-        if self.0.len() > MAX_LANES {
-            self.0.clear();
+    pub(in crate::evidence) fn add(&mut self, service: &str, member: &Member, reported: &Reported) {
+        let spec = &member.spec;
+        if member.release.has_users() {
+            let moved = reported
+                .flows(service)
+                .filter(|flow| flow.moved_from.is_some());
+            self.omissions.moved += moved.map(|flow| flow.requests).sum::<u64>();
+        }
+
+        if self.lanes.len() > MAX_LANES {
+            self.lanes.clear();
         }
         let colors = reported
             .batch
@@ -60,7 +83,7 @@ impl LaneTallies {
             .map(|(version, batch)| (LaneKey::MovedFrom(version.to_owned()), batch));
         for (key, batch) in colors.chain(moved) {
             if batch.service(service).next().is_some() {
-                let lane = self.0.entry(key).or_default();
+                let lane = self.lanes.entry(key).or_default();
                 lane.totals.add_batch(service, spec, batch, str::to_owned);
                 lane.sample.add_batch(service, spec, batch, sample_of);
             }
@@ -76,7 +99,7 @@ impl LaneTallies {
     ) -> LaneEvidence {
         let mut evidence = LaneEvidence::default();
         let share = member.release.phase.share();
-        for (key, lane) in &mut self.0 {
+        for (key, lane) in &mut self.lanes {
             let facts = match key {
                 LaneKey::Color(color) => facts(color),
                 LaneKey::MovedFrom(_) => LaneFacts::MOVED,
@@ -84,9 +107,14 @@ impl LaneTallies {
             let mut details = lane.totals.details(&member.spec).unwrap_or_default();
             let mut totals = take(&mut lane.totals).into_outcomes(&member.spec);
             let mut sample = take(&mut lane.sample).into_outcomes(&member.spec);
+            let of_candidate = requests(&totals.candidate);
+            if matches!(key, LaneKey::MovedFrom(_)) {
+                self.omissions.compared += of_candidate + requests(&totals.stable);
+            }
             let has_symptoms = lane
                 .filter
                 .apply(&mut totals, &mut sample, facts, share, now);
+            self.omissions.excused += of_candidate - requests(&totals.candidate);
             if !has_symptoms {
                 details.exemplars.clear();
             }
@@ -116,4 +144,8 @@ impl LaneEvidence {
 pub(in crate::evidence) fn append(outcomes: &mut Outcomes, more: &Outcomes) {
     outcomes.candidate.extend_from_slice(&more.candidate);
     outcomes.stable.extend_from_slice(&more.stable);
+}
+
+fn requests(rows: &[Row]) -> u64 {
+    rows.iter().map(|row| row.count(|_| true)).sum()
 }

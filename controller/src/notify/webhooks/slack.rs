@@ -18,7 +18,7 @@ use super::rejection::Rejection;
 use super::sink::{Presentation, Sink};
 use crate::access::ServicePatterns;
 use crate::notify::BusEvent;
-use crate::release_log;
+use crate::release_log::{self, Dismissal};
 use crate::store::access::StoreAccess;
 use crate::terminal::exemplar;
 
@@ -117,6 +117,10 @@ impl Channel {
                 Topic::of_result(record.result)?,
                 summary::of(&record, entry),
             )),
+            // The cancellation has been posted.
+            Some(Ok(None)) if Dismissal::of(entry).is_some() => as_written
+                .filter(|_| self.verbosity == Verbosity::Steps)
+                .map(|(_, text)| (Topic::Progress, text)),
             // A rollback is posted even if the history has lost the start of its release.
             Some(Ok(None))
                 if is_step && self.verbosity == Verbosity::Results && !ends_rollback(&event) =>
@@ -196,10 +200,11 @@ impl Topic {
 
     const fn of_result(result: ReleaseResult) -> Option<Self> {
         use ReleaseResult::{
-            Cancelled, Failed, HomeFailed, Promoted, RolledBack, Running, Undone, Withdrawn,
+            Cancelled, Failed, HomeFailed, Promoted, RolledBack, Running, Superseded, Undone,
+            Withdrawn,
         };
         match result {
-            Running | Cancelled => Some(Self::Progress),
+            Running | Cancelled | Superseded => Some(Self::Progress),
             Promoted => Some(Self::Promoted),
             Failed | HomeFailed => Some(Self::Alert),
             RolledBack | Withdrawn | Undone => Some(Self::Rollback),

@@ -237,7 +237,9 @@ impl Engine {
     fn check_home(&self, service: &str, slots: &Slots) -> Result<(), BuildError> {
         if !slots.is_away() {
             Ok(())
-        } else if slots.can_undo() && self.is_expected_home(service, slots) {
+        } else if slots.can_undo() && self.is_expected_home(service, slots)
+            || slots.job_table().is_regrouping(self.now())
+        {
             Err(BuildError::Homecoming(slots.names().stable))
         } else {
             Err(BuildError::NeedsOperator(sentences::away(service, slots)))

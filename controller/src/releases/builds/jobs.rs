@@ -6,10 +6,11 @@ use ombre_release::builds::Slots;
 use ombre_release::duration::Moment;
 
 use ombre_release::jobs::{Effect, Event, JobTable, LEASE, RollbackCause};
-use ombre_release::machine::{Command, CommandRequest, Expected};
+use ombre_release::machine::{Command, CommandRequest, Expected, Release};
 
 use super::Change;
 use super::request::{AuthorizedRequest, BuildError};
+use crate::release_log::Dismissal;
 use crate::releases::sentences::jobs as sentences;
 use crate::releases::{CommandError, Engine, Handle, Message};
 
@@ -67,8 +68,14 @@ impl JobStep {
 
 impl Handle {
     /// Adds what a runner waits for: the jobs, the readiness of its slot, and the proof of a switch.
-    pub(crate) fn add_progress(&self, service: &str, slots: &Slots, status: &mut BuildsStatus) {
-        status.jobs = Some(sentences::job_views(service, slots));
+    pub(crate) fn add_progress(
+        &self,
+        service: &str,
+        slots: &Slots,
+        release: Option<&Release>,
+        status: &mut BuildsStatus,
+    ) {
+        status.jobs = Some(sentences::job_views(service, slots, release));
         if let Some((probing, _)) = slots.probe() {
             let signals = self.signals(service);
             status.readiness = signals.readiness(&probing, slots.deployed());
@@ -124,11 +131,15 @@ impl Engine {
             return Err(BuildError::of_halt(halt, None));
         }
         if step.rollback().is_some() {
-            let reason = format!("its job was cancelled: {reason}");
+            let reason = Dismissal::Cancelled(reason).to_string();
             let rolled_back = self.roll_back(service, actor, reason).await;
             rolled_back.map_err(BuildError::NotRolledBack)?;
         }
-        Ok(sentences::cancelled(service, &slots, &step.effects))
+        let hold = self
+            .release(service)
+            .and_then(|it| sentences::hold(service, it));
+        Ok(sentences::cancelled(service, &slots, &step.effects)
+            + &hold.map(|it| format!("; {it}")).unwrap_or_default())
     }
 
     /// Handles an event that changes only the jobs, and their lease.

@@ -10,6 +10,7 @@ use tracing::warn;
 
 use super::{AuthorizedRequest, BuildError, Intent};
 use crate::evidence::outcomes::Reported;
+use crate::release_log::{BuildDetail, Evacuation};
 use crate::releases::sentences::builds as sentences;
 use crate::releases::{Engine, Handle};
 use crate::store::NewEntry;
@@ -143,13 +144,19 @@ impl Engine {
             slots.spare, slots.stable
         );
         warn!(service, "{text}");
-        Some((
-            if is_deploying {
-                slots.crossed_over(now)
-            } else {
-                slots.evacuated(now)
-            },
-            Some(sentences::alert("taken_back", &text, now)),
-        ))
+        let alert = sentences::alert("taken_back", &text, now);
+        if is_deploying {
+            return Some((slots.crossed_over(now), Some(alert)));
+        }
+        let outcome = if slots.stable.build == slots.spare.build {
+            Evacuation::Arrived
+        } else {
+            Evacuation::Undone
+        };
+        let detail = BuildDetail {
+            evacuation: slots.stable.build.clone().map(outcome),
+            ..BuildDetail::default()
+        };
+        Some((slots.evacuated(now), Some(detail.added_to(alert))))
     }
 }

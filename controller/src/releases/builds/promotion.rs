@@ -6,6 +6,7 @@ use tracing::warn;
 
 use super::{Changes, sentences};
 use crate::releases::Engine;
+use crate::releases::sentences::history_entries::final_verdict;
 
 impl Engine {
     /// Makes the builds stable whose watch is over, and that were promoted at least this long ago. Those of a group become
@@ -46,7 +47,11 @@ impl Engine {
             // An undo takes along only the members that swapped in the same pass.
             let swaps = |name| pending(name).is_none() && promoted(name).is_some();
             let is_group_done = peers.all(|(name, peer)| peer.release.has_ended() || swaps(name));
-            let entry = sentences::stabilized(&slots, now);
+            let verdict = final_verdict(
+                self.fleet.member(service)?,
+                self.runtimes.get(service)?.counters.omissions(),
+            );
+            let entry = sentences::stabilized(&slots, verdict, now);
             is_group_done.then(|| (service.clone(), (slots, Some(entry))))
         });
         let mut changes = if self.is_starting() {

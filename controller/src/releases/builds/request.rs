@@ -209,6 +209,10 @@ pub(crate) enum BuildError {
     },
     #[error("place {0} in the queue: {1}")]
     Queued(usize, Box<Self>),
+    #[error("{0}; {1}")]
+    Held(Box<Self>, String),
+    #[error("waiting for the rollback of {0}")]
+    RollingBack(String),
     #[error("the job of build {0} goes first")]
     Ahead(String),
     #[error(
@@ -277,10 +281,11 @@ impl BuildError {
     /// `None` if asking again is of no use.
     pub(crate) fn wait(&self) -> Option<Wait> {
         match self {
-            Self::Queued(_, cause) => cause.wait(),
+            Self::Queued(_, cause) | Self::Held(cause, _) => cause.wait(),
             Self::Refused(BuildRefusal::Running { .. } | BuildRefusal::Reserved { .. })
             | Self::Leased { .. }
             | Self::Ahead(_)
+            | Self::RollingBack(_)
             | Self::PeerPending(_)
             | Self::Homecoming(_) => Some(Wait::Busy),
             Self::NoEnvoy

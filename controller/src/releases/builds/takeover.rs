@@ -8,6 +8,7 @@ use ombre_release::jobs::{Event, RollbackCause, Takeover};
 use ombre_release::machine::{PhaseName, Ramp, Release};
 
 use super::{AuthorizedRequest, BuildError, Intent};
+use crate::release_log::Dismissal;
 use crate::releases::Engine;
 use crate::releases::sentences::builds::{Commanded, alert, commanded};
 use crate::releases::sentences::jobs as sentences;
@@ -51,7 +52,7 @@ impl Engine {
         if self.fleet.request_takeover(service, now) == WayBack::Safe {
             // A refusal is logged, and the job asks again.
             drop(
-                self.roll_back(service, actor, sentences::takeover(cause, build))
+                self.roll_back(service, actor, Dismissal::Replaced(build).to_string())
                     .await,
             );
             return Ok(());
@@ -81,6 +82,33 @@ impl Engine {
         }
         let entry = alert("stable_failed", &sentences::yielded(&slots, build), now);
         self.swap_slots(service, slots.yielded(now), entry).await
+    }
+
+    /// An undo to the build that is still stable needs no deployment. It only preempts the candidate.
+    pub(super) async fn undo_candidate(
+        &mut self,
+        request: &AuthorizedRequest,
+    ) -> Result<(), BuildError> {
+        let (_, slots) = self.slots(&request.service)?;
+        let build = request.request.command.build();
+        let is_running = !slots.is_return()
+            && slots
+                .own(self.release(&request.service))
+                .is_some_and(|it| !it.is_out());
+        let is_new_job = slots
+            .job_table()
+            .active()
+            .all(|job| job.id != request.request.owner);
+        if request.intent != Intent::UndoLease
+            || build.is_none()
+            || build != slots.stable.build.as_deref()
+            || !is_running
+            || !is_new_job
+        {
+            return Ok(());
+        }
+        self.take_over(request, RollbackCause::Hotfix).await?;
+        Err(BuildError::RollingBack(slots.spare.to_string()))
     }
 
     /// Undoes a build that was left on the canary, for a hotfix. Like any undo, that is reverted if home does worse.

@@ -137,6 +137,7 @@ impl Viewer<'_> {
         view.version.clone_from(&spec.name);
         view.health = match monitor.health() {
             Health::Unknown if !self.is_counted => "not_counted",
+            Health::Serving if self.fails_like_stable(spec, monitor) => "failing",
             health => health.name(),
         }
         .to_owned();
@@ -172,6 +173,22 @@ impl Viewer<'_> {
                 .map(|usual| sentences::beyond_limits(&subject, usual)),
         };
         (view, need)
+    }
+
+    /// Whether a candidate has the errors of the failing stable version. It has no past of its own that would show them.
+    fn fails_like_stable(&self, version: &VersionSpec, monitor: &Monitor) -> bool {
+        let health = &self.monitored.health;
+        let errors = |monitor: &Monitor| {
+            monitor
+                .figures(self.now.before(SPANS[0]), self.now)
+                .errors
+                .ratio()
+        };
+        let stable = health
+            .monitor(&health.spec().stable)
+            .filter(|it| it.health().failing().is_some());
+        health.spec().candidate.as_ref() == Some(&version.name)
+            && stable.is_some_and(|it| errors(monitor) > errors(it) / 2.0)
     }
 
     /// The complete points, which begin at multiples of their length as the monitor's old buckets do. An idle version

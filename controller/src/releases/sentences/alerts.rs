@@ -156,6 +156,14 @@ pub(super) const fn aborted(reason: AbortReason) -> &'static str {
 /// What the phase of a release asks of a person.
 pub(in crate::releases) fn asks(service: &str, member: &Member) -> Option<String> {
     let phase = &member.release.phase;
+    // A pause outlasts its build, and is then easily forgotten.
+    if member.release.serial.is_some()
+        && !member.release.has_users()
+        && member.release.paused.is_some()
+        && let Some(hold) = super::jobs::hold(service, &member.release)
+    {
+        return Some(hold);
+    }
     let asked = match *phase {
         Phase::Aborted { reason, .. } => Alert::Aborted(reason),
         // The hold says why a suspect does not fail back.

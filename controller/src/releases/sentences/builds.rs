@@ -9,7 +9,7 @@ use ombre_release::finding::Count;
 use ombre_release::machine::Release;
 
 use super::chains;
-use crate::release_log::BuildDetail;
+use crate::release_log::{BuildDetail, FinalVerdict};
 use crate::store::NewEntry;
 use crate::timestamp::short;
 
@@ -125,16 +125,17 @@ pub(crate) fn slots_need(
 pub(in crate::releases) fn away(service: &str, slots: &Slots) -> String {
     let Slots { stable, spare, .. } = slots;
     let fix = match &stable.build {
-        Some(build) => {
-            format!("rerun its pipeline (`ombre release {service} --build {build} -- DEPLOY`)")
-        }
+        Some(build) => format!(
+            "to keep it, rerun its pipeline (`ombre release {service} --build {build} -- DEPLOY`); to drop it, run `{}`",
+            undo_line(service, slots)
+        ),
         None => format!(
             "name its build with `ombre release {service} --stable {} --build BUILD`",
             stable.name
         ),
     };
     format!(
-        "{stable} has all users, and is not home on {} yet: {fix}, or pass `--force` to ramp the next build on home",
+        "{stable} has all users, but has not been deployed to {}: {fix}; to ramp the next build there instead, pass `--force`",
         spare.name
     )
 }
@@ -206,13 +207,18 @@ pub(in crate::releases) fn commanded(
 }
 
 /// The history entry of a build that has become the stable one.
-pub(in crate::releases) fn stabilized(after: &Slots, now: Moment) -> NewEntry {
+pub(in crate::releases) fn stabilized(
+    after: &Slots,
+    verdict: Option<FinalVerdict>,
+    now: Moment,
+) -> NewEntry {
     let text = format!(
         "{} is stable, and {} is idle",
         after.stable, after.spare.name
     );
     let detail = BuildDetail {
         is_away: after.is_away(),
+        verdict,
         ..BuildDetail::default()
     };
     detail.added_to(NewEntry::new(

@@ -60,24 +60,24 @@ pub(in crate::releases) fn test(test: &Test, attempt: &Attempt) -> String {
     } = attempt;
     let how = match test.lowered_to {
         Some(share) => format!("{candidate} is lowered from {} to {share}", test.share),
-        None => format!(
-            "{stable} serves the requests of {candidate} {}",
-            place(&test.subject.scope)
-        ),
+        None => format!("{stable} serves them instead of {candidate}"),
     };
     if test.subject.check == Check::Test {
         return match test.result {
             None => format!(
-                "a test started: {how}, to see whether {stable} can take its users before another job takes over"
+                "another job needs the slot, so a trial checks that {stable} can serve its users: {how}"
             ),
             Some(result) if result.verdict == TestVerdict::Unchanged => format!(
                 "{stable} serves worse than {candidate}: {} requests failed or were refused",
                 of(result.during)
             ),
-            Some(_) => format!("the test of {stable} has ended"),
+            Some(_) => format!("the trial of {stable} has ended"),
         };
     }
-    let at = at_endpoint(&test.subject.scope);
+    let at = match &test.subject.scope {
+        Scope::All => String::new(),
+        scope => format!(" {}", place(scope)),
+    };
     let fault = match test.subject.measure {
         MeasureKind::Failed => "failed",
         MeasureKind::Unfinished => "were abandoned or stalled",
@@ -85,28 +85,24 @@ pub(in crate::releases) fn test(test: &Test, attempt: &Attempt) -> String {
         MeasureKind::Empty => "got an empty response",
         _ => "got a 4xx or a redirect",
     };
-    let before = of(test.before);
+    let found = format!("{} requests{at} {fault}", of(test.before));
     let Some(result) = test.result else {
-        return format!("a test started: {how}, because {before} requests{at} {fault}");
+        return format!("{found}, so a trial has started: {how}");
     };
-    let numbers = format!(
-        "{} requests{at} {fault} during it, and {before} before",
-        of(result.during)
-    );
+    let during = of(result.during);
     match result.verdict {
-        TestVerdict::Helped if test.is_tentative => {
-            format!(
-                "the test helped, and is repeated if the fault returns at {}: {numbers}",
-                test.share
-            )
+        TestVerdict::Helped if test.is_tentative => format!(
+            "{found}, but {during} in a trial, which is repeated if the fault returns at {}",
+            test.share
+        ),
+        TestVerdict::Helped => {
+            format!("{found} on {candidate}, but {during} in a trial with {stable}")
         }
-        TestVerdict::Helped => format!("the test in which {how} helped: {numbers}"),
-        TestVerdict::Unchanged => {
-            format!(
-                "the test did not help, so it was reverted and does not count towards the lock: {numbers}"
-            )
-        }
-        TestVerdict::Inconclusive => "the test ended without a result".to_owned(),
+        // The trial may have ended at a fault of the stable version elsewhere, so its count is left out.
+        TestVerdict::Unchanged => format!(
+            "{found}; {stable} did no better in a trial, so the users are back on {candidate}"
+        ),
+        TestVerdict::Inconclusive => "the trial ended without a result".to_owned(),
     }
 }
 

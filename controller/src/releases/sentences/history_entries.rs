@@ -2,11 +2,14 @@
 
 use ombre_api::history::{AlertEvent, CommandEvent, HistoryEvent};
 use ombre_plan::outcomes::Exemplar;
+use ombre_release::duration::Millis;
 use ombre_release::evidence::EndpointTable;
 use ombre_release::fleet::{Attempt, Member, Proposal};
 use ombre_release::machine::{Action, Event, PhaseName, Transition};
 
 use super::next_step::FINISH_PAIR;
+use crate::evidence::outcomes::Omissions;
+use crate::release_log::FinalVerdict;
 use crate::releases::sentences::{self, MoveContext};
 use crate::store::{EntryKind, NewEntry};
 
@@ -49,7 +52,46 @@ pub(in crate::releases) fn of(proposal: &Proposal, known: &MoveContext<'_>) -> V
             }
             entry
         })
+        .chain(blocked(&named, known))
         .collect()
+}
+
+/// The verdict on a build that becomes stable. Unlike that of its promotion, it includes the watch.
+pub(in crate::releases) fn final_verdict(
+    member: &Member,
+    omissions: Omissions,
+) -> Option<FinalVerdict> {
+    let build = member
+        .attempt
+        .build_id
+        .as_ref()
+        .filter(|_| member.is_judged() && !member.terms.is_return)?;
+    let declared = super::verdict::declared(member)
+        .map(|it| format!(". {it}"))
+        .unwrap_or_default();
+    let mut endpoints = super::seen::table(member);
+    endpoints.truncate(STORED_ROWS);
+    let text = format!(
+        "build {build} is promoted: it serves all users of {}. {}{}{declared}",
+        member.service(),
+        super::seen::seen(member),
+        super::seen::left_out(member, omissions)
+    );
+    Some(FinalVerdict { text, endpoints })
+}
+
+/// The alert of a build that begins behind a pause or a lock.
+fn blocked(proposal: &Proposal, known: &MoveContext<'_>) -> Option<NewEntry> {
+    let hold = super::jobs::hold(&proposal.service, &proposal.after)
+        .filter(|_| proposal.event.is_none() && proposal.after.serial.is_some())?;
+    let Attempt {
+        candidate, stable, ..
+    } = &proposal.attempt;
+    Some(super::builds::alert(
+        "job_blocked",
+        &format!("{candidate} gets no users, and {stable} keeps them, because {hold}"),
+        known.now,
+    ))
 }
 
 /// Lets the alerts among these entries name the service where the failures begin.
@@ -183,6 +225,9 @@ fn of_action(
             };
             if let Some(member) = known.member.filter(|member| member.is_judged()) {
                 text = format!("{text}. {}", super::seen::seen(member));
+                if member.terms.watch > Millis::ZERO {
+                    text += ". Its watch follows";
+                }
             }
             let attempt = versions.into();
             (

@@ -134,7 +134,7 @@ Hold::SharedFault => {
         )),
         Hold::Test => match release.test() {
             Some(test) => Row::new(super::test(test, member.names())).since(Some(test.since)),
-            None => Row::new("a test is in progress".to_owned()),
+            None => Row::new("a trial is in progress".to_owned()),
         },
         Hold::NoHost => match &around.fault {
             Some(fault) => {

@@ -3,7 +3,7 @@
 use ombre_api::jobs::JobView;
 use ombre_release::builds::Slots;
 use ombre_release::duration::Moment;
-use ombre_release::jobs::{Effect, Job, Kind, Milestone, Outcome, RollbackCause, Stage};
+use ombre_release::jobs::{Effect, Job, Kind, Milestone, Outcome, Stage};
 use ombre_release::machine::Release;
 
 use super::builds::{Commanded, commanded, event};
@@ -11,7 +11,7 @@ use crate::release_log::BuildDetail;
 use crate::store::NewEntry;
 
 /// The jobs of a service that have not ended, in order of arrival.
-pub(crate) fn job_views(service: &str, slots: &Slots) -> Vec<JobView> {
+pub(crate) fn job_views(service: &str, slots: &Slots, release: Option<&Release>) -> Vec<JobView> {
     let table = slots.job_table();
     let views = table.active().map(|job| {
         let place = table.queue().position(|it| it.id == job.id);
@@ -23,9 +23,25 @@ pub(crate) fn job_views(service: &str, slots: &Slots) -> Vec<JobView> {
         view.stage = job.stage.name().to_owned();
         view.since = job.since.unix_millis();
         view.text = format!("{}: {}", title(job), activity(job, slots, place));
+        if let Some(hold) = release.and_then(|it| hold(service, it)) {
+            view.text = format!("{}, but {hold}", view.text);
+        }
         view
     });
     views.collect()
+}
+
+/// The pause or the lock that holds this release and the next ones, with the command that ends it.
+pub(in crate::releases) fn hold(service: &str, release: &Release) -> Option<String> {
+    let [resume, unlock] = ["resume", "unlock"].map(|name| super::command(name, service));
+    Some(match (&release.paused, release.locked) {
+        (None, None) => return None,
+        (Some(_), Some(_)) => {
+            format!("releases stay paused and locked until you run {resume} and {unlock}")
+        }
+        (Some(_), None) => format!("releases stay paused until you run {resume}"),
+        (None, Some(_)) => format!("releases stay locked until you run {unlock}"),
+    })
 }
 
 fn title(job: &Job) -> String {
@@ -59,14 +75,6 @@ fn activity(job: &Job, slots: &Slots, place: Option<usize>) -> String {
             format!("ending once its command has exited ({cause})")
         }
         stage => stage.name().to_owned(),
-    }
-}
-
-/// Why the job of `build` has the candidate rolled back.
-pub(in crate::releases) fn takeover(cause: RollbackCause, build: &str) -> String {
-    match cause {
-        RollbackCause::Hotfix => format!("the urgent build {build} takes over"),
-        _ => format!("its job has gone, and build {build} takes over"),
     }
 }
 
@@ -157,7 +165,13 @@ fn failure(slots: &Slots, by: Option<(&str, &str)>, now: Moment) -> Option<NewEn
         Stage::Testing(_) => format!("the smoke test on {slot} did not pass"),
         _ => return None,
     };
-    let text = format!("the job of {} has failed: {cause}", title(job));
+    let text = match by {
+        None if !matches!(job.stage, Stage::Ending(..)) => format!(
+            "the job of {} has lost its slot: {cause}; it continues if it returns before another job starts",
+            title(job)
+        ),
+        _ => format!("the job of {} has failed: {cause}", title(job)),
+    };
     let detail = BuildDetail {
         job_build: job.build.clone(),
         cause: Some(cause),
@@ -187,7 +201,7 @@ pub(in crate::releases) fn cancelled(service: &str, before: &Slots, effects: &[E
                 parts.push(cancellation(build.as_deref(), stage));
                 if *stage == Stage::Watching.name() {
                     parts.push(format!(
-                        "{spare} is promoted and keeps its users, unless the next job takes over or you run `ombre rollback {service}`"
+                        "{spare} is promoted and keeps its users, unless the next job preempts it or you run `ombre rollback {service}`"
                     ));
                 } else if before.is_away() && !before.is_return() && *build == stable.build {
                     parts.push(format!("{stable} keeps its users until you rerun its job"));

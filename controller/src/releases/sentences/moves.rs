@@ -119,7 +119,10 @@ impl MoveContext<'_> {
                 self.member.map(seen::inconclusive)
             }
             _ if let Some(test) = decisive_test(proposal) => {
-                Some(super::test(test, &proposal.attempt))
+                let victims = self
+                    .member
+                    .and_then(|it| verdict::proven_in_trial(test, it));
+                Some(victims.unwrap_or_else(|| super::test(test, &proposal.attempt)))
             }
             _ if lacks.is_some() && proposal.after.is_unused() => lacks.map(str::to_owned),
             (_, Phase::Stable { share })
@@ -258,7 +261,7 @@ impl MoveContext<'_> {
                     && proposal.after.test().is_some()
                     && decisive_test(proposal).is_none() =>
             {
-                return format!("{candidate} weight {from} -> {to}: the test needs more users");
+                return format!("{candidate} weight {from} -> {to}: the trial needs more users");
             }
             (_, Phase::Suspect { .. }) if from != to && decisive_test(proposal).is_some() => {
                 format!("{candidate} weight {from} -> {to}")
@@ -286,7 +289,7 @@ impl MoveContext<'_> {
             }
             (_, Phase::Suspect { .. }) => format!("{candidate} is unhealthy at {to}"),
             (_, Phase::Probing { .. }) => format!(
-                "rolling back {candidate} from {failed_at} ({from} -> {to}), checking that {stable} can take over"
+                "rolling back {candidate} from {failed_at} ({from} -> {to}), checking that {stable} can serve its users"
             ),
             (_, Phase::Lowering { .. }) => {
                 format!("rolling back {candidate} from {failed_at} ({from} -> {to})")
@@ -348,7 +351,18 @@ impl MoveContext<'_> {
             }
         };
         let because = because.map_or_else(String::new, |because| format!(": {because}"));
-        format!("{what}{because}{}", self.suspected(before, transition))
+        let is_commanded = matches!(proposal.event, Some(Event::Command(_)));
+        let suspected = if is_commanded || decisive_test(proposal).is_some() {
+            String::new()
+        } else {
+            self.suspected(before, transition)
+        };
+        let hold = super::jobs::hold(&proposal.service, &proposal.after)
+            .filter(|_| proposal.after.is_out() && proposal.after.serial.is_some());
+        format!(
+            "{what}{because}{suspected}{}",
+            hold.map(|it| format!("; {it}")).unwrap_or_default()
+        )
     }
 
     /// For how long a candidate that fails back was suspected.

@@ -75,7 +75,7 @@ fn action(
     let (release, rules) = (&member.release, &member.spec.rules);
     let closed = holds.contains(&Hold::Closed).then(|| later(member, around));
     if release.test().is_some_and(|test| test.lowered_to.is_some()) {
-        return "roll back if the test helps, otherwise continue".to_owned();
+        return "roll back if the trial helps, otherwise continue".to_owned();
     }
     if release.is_out() && member.terms.is_return {
         return "deploy the build to home again, or leave it with `ombre release SERVICE --undo --build BUILD -- DEPLOY`"
@@ -106,7 +106,10 @@ fn action(
             (false, _) if has_no_host => format!("start {WITH_A_HOST}"),
             (false, Some(closed)) => format!("start {closed}"),
             (false, None) => "start when its gates open".to_owned(),
-            _ => "start when resumed or unlocked".to_owned(),
+            _ if release.locked.is_some() => {
+                format!("start after {}", super::command("unlock", member.service()))
+            }
+            _ => format!("start after {}", super::command("resume", member.service())),
         },
         Phase::Stable { share }
             if rules.step_after(*share, Share::FULL).is_none() && *share < Share::FULL =>

@@ -1,5 +1,6 @@
 //! What was seen of a build: what its requests rule out, and what they cannot.
 
+use ombre_plan::outcomes::Ending;
 use ombre_release::evidence::{EndpointTable, Seen, Sides, Traffic};
 use ombre_release::fleet::Member;
 use ombre_release::verdict::Rule;
@@ -7,6 +8,7 @@ use ombre_release::wilson;
 
 use super::numbers::fraction;
 use super::verdict::{doubt, stable_fault};
+use crate::evidence::outcomes::Omissions;
 
 const MOST_NAMED: usize = 5;
 /// The estimate of the users is reliable up to this number.
@@ -62,7 +64,7 @@ pub(super) fn inconclusive(member: &Member) -> String {
 /// The evidence for a promotion.
 pub(super) fn seen(member: &Member) -> String {
     if member.has_only_smoke_test() {
-        let text = "No user reached either slot, so its smoke test counts as its traffic";
+        let text = "No user reached it, so its smoke test counts as its traffic";
         return format!("{text}{}", remarks(member));
     }
     let mut text = counted(member);
@@ -86,6 +88,41 @@ pub(super) fn seen(member: &Member) -> String {
         text += &format!(
             ". Warning: a rollback may not be safe, because {stable} may be unable to read this build's data"
         );
+    }
+    text
+}
+
+/// The requests that its counts lack.
+pub(super) fn left_out(member: &Member, omissions: Omissions) -> String {
+    let compared = member.seen().failures;
+    let count = |is_counted: fn(Ending) -> bool| -> u64 {
+        member
+            .endings()
+            .candidate
+            .iter()
+            .filter(|(ending, _)| is_counted(**ending))
+            .map(|(_, count)| count)
+            .sum()
+    };
+    let mut text = String::new();
+    let others = count(|it| it != Ending::Misrouted).saturating_sub(compared.trials);
+    if others > 0 {
+        let failed = count(Ending::is_failure).saturating_sub(compared.hits);
+        text += &format!(". It failed {failed} of {others} more requests, which were not compared");
+    }
+    if omissions.excused > 0 {
+        text += &format!(
+            ". {} failed or refused requests of lanes and failovers were not counted",
+            omissions.excused
+        );
+    }
+    if let Some(moved) = omissions.bypassing() {
+        text += &format!(
+            ". Warning: {moved} requests of a failover could not reach it, as with a filter older than 0.5.0"
+        );
+    }
+    if member.release.observe_until.is_some() {
+        text += ". The controller restarted meanwhile, so some earlier requests are missing";
     }
     text
 }

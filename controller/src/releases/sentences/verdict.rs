@@ -5,7 +5,7 @@ use ombre_plan::share::Share;
 use ombre_release::evidence::{Concern, Sides};
 use ombre_release::finding::{Check, Count, Finding, Level, Measure, Scope};
 use ombre_release::fleet::{Attempt, Member};
-use ombre_release::machine::{Alert, Release, Saturation, SplitSessions};
+use ombre_release::machine::{Alert, Release, Saturation, SplitSessions, Test, TestVerdict};
 use ombre_release::triggers::drift::AnswerKind;
 use ombre_release::verdict::Rule;
 
@@ -90,6 +90,19 @@ pub(super) fn victims(member: &Member) -> Option<String> {
         .iter()
         .find(|it| it.check == Check::Route && it.measure == fired.measure);
     affected(located.unwrap_or(fired), member)
+}
+
+/// The users of the fault that a trial has shown to be the candidate's.
+pub(super) fn proven_in_trial(trial: &Test, member: &Member) -> Option<String> {
+    trial
+        .result
+        .filter(|it| it.verdict == TestVerdict::Helped)?;
+    affected(
+        member
+            .open_fault()
+            .filter(|it| it.scope == trial.subject.scope)?,
+        member,
+    )
 }
 
 /// What the build fixes, or how the stable version has got worse beside it.
@@ -223,6 +236,9 @@ pub(super) fn doubt(member: &Member) -> Option<String> {
 
 /// The same, if a finding keeps the build from passing.
 pub(super) fn open_doubt(member: &Member) -> Option<String> {
+    if let Some(fault) = member.open_fault() {
+        return affected(fault, member).or_else(|| Some(findings::finding(fault, member.names())));
+    }
     let mut findings = member.judgement.as_ref()?.findings.iter();
     findings
         .any(|it| it.level > Level::Clear)
@@ -278,7 +294,7 @@ pub(super) fn unanswered(member: &Member) -> Option<String> {
     } = member.names();
     let place = findings::at_endpoint(&fault.scope);
     Some(format!(
-        "keep {stable}, because {} requests to {candidate}{place} {}, and too few have reached {stable} to compare: run `ombre rollback {service} --reason WHY`, or `ombre accept {service} --reason WHY` to finish the release",
+        "keep {stable}, because {} requests to {candidate}{place} {}, and {stable} has served too few to compare: run `ombre rollback {service} --reason WHY`, or `ombre accept {service} --reason WHY` to finish the release",
         findings::of(fault.candidate),
         fault.measure
     ))

@@ -46,7 +46,7 @@ pub enum BuildRefusal {
         stable: String,
     },
     #[error(
-        "{slot} is reserved by {owner}: wait with `--idle --wait`, or take it over with `--force` if that pipeline has ended"
+        "{slot} is reserved by {owner}: wait with `--idle --wait`, or preempt it with `--force` if that pipeline has ended"
     )]
     Reserved { slot: String, owner: String },
     #[error("the idle slot is {0}: reserve it with `--idle`, and deploy the build there")]

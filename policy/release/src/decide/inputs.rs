@@ -29,9 +29,15 @@ impl<'a> Inputs<'a> {
             .confirmed_fault(self.view, self.observed)
     }
 
-    /// Whether the build's smoke test is the only traffic that either version has had.
+    /// Whether the build's smoke test is all the traffic that it could get: the stable version has had no user either, or
+    /// none since the build has had 100%.
     pub(crate) fn has_only_smoke_test(self) -> bool {
-        self.view.terms.is_smoke_tested && self.has_traffic() == Sides::of(|_| false)
+        let has_traffic = self.has_traffic();
+        let is_stable_idle =
+            self.view.share() == Share::FULL && !self.observed.table().load.stable.has_others;
+        self.view.terms.is_smoke_tested
+            && !has_traffic.candidate
+            && (!has_traffic.stable || is_stable_idle)
     }
 
     pub(super) fn has_traffic(self) -> Sides<bool> {

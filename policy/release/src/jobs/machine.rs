@@ -14,7 +14,7 @@ use crate::duration::{Millis, Moment};
 /// A runner needs this long after its timeout to stop its command and leave.
 const WIND_DOWN: Millis = Millis::from_secs(60);
 /// A partition silences all runners at once. The first to return gives the others this long to do so too.
-const REGROUP: Millis = Millis::from_secs(10);
+pub(super) const REGROUP: Millis = Millis::from_secs(10);
 /// The longest wait for the last reports of a smoke test.
 const REPORTS: Millis = Millis::from_secs(10);
 

@@ -21,7 +21,7 @@ pub(super) fn of(record: &ReleaseRecord, entry: &HistoryEntry) -> String {
     let cause = record.cause.as_deref().unwrap_or("see `ombre history`");
     let news = match record.result {
         ReleaseResult::HomeFailed => format!(
-            "build {build} serves all users from the canary, but did not get home: {cause}. Rerun its job, because later builds wait for it"
+            "build {build} serves all users from the canary, but has not been deployed to home: {cause}. Later builds wait for it: if its job has ended, rerun it"
         ),
         _ if !is_of_slot => entry.sentence().to_owned(),
         ReleaseResult::Running => format!("the release of build {build} has started"),

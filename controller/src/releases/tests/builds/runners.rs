@@ -157,7 +157,7 @@ impl World {
     }
 
     fn shown(&self) -> Vec<String> {
-        let jobs = job_views("api", &self.fixture.slots("api"));
+        let jobs = job_views("api", &self.fixture.slots("api"), None);
         jobs.into_iter().map(|job| job.text).collect()
     }
 

@@ -46,7 +46,7 @@ impl Member {
                 .get(view.service)
                 .map_or(&[][..], Vec::as_slice);
             if let Some(update) = trials.observe(view, observed, diverted) {
-                diagnosis.stable.update(update);
+                diagnosis.stable.update(update, now);
             }
             detected.judgement?
         };

@@ -6,6 +6,7 @@ const PAY: &str = "shop POST /pay";
 const HEALTHY: LaneFacts = LaneFacts {
     is_healthy: true,
     is_most_traffic: false,
+    is_moved: false,
 };
 const SUSPECT: LaneFacts = LaneFacts {
     is_healthy: false,
