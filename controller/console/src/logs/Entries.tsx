@@ -16,7 +16,7 @@ const HEALTH_ALERTS = new Map<unknown, [Tone, string]>([
   ["version_failing", ["bad", "version failing"]],
   ["stable_failing", ["bad", "stable failing"]],
   ["version_degraded", ["warn", "version degraded"]],
-  ["takeover_reverted", ["bad", "takeover reverted"]],
+  ["takeover_reverted", ["bad", "failover limited"]],
   ["version_recovered", ["good", "version recovered"]],
 ]);
 

@@ -83,13 +83,14 @@ export function VersionRows({ service, version }: Props) {
   );
 }
 
-export function HealthBadges({ version: { health, guard } }: { version: VersionHealth }) {
+export function HealthBadges({ version: { health, guard, is_slow } }: { version: VersionHealth }) {
   const [guardTone, guardText] = GUARDS[guard ?? ""] ?? [];
   return (
     <>
       <span title={HEALTH_HINTS[health]}>
         <Badge tone={HEALTH_TONES[health] ?? "plain"}>{words(health)}</Badge>
       </span>{" "}
+      {is_slow && <Badge tone="warn">slow</Badge>}
       {guardTone && <Badge tone={guardTone}>{guardText}</Badge>}
     </>
   );
