@@ -1,5 +1,11 @@
 //! Incidents that are written out. Each also has to keep the guarantees.
 
+mod capacity;
+mod failovers;
+mod health;
+mod idle_home;
+mod operators;
+
 use super::guarantees::{self, Verdict};
 use super::pipeline::KILLED;
 use super::scenario::JobKind::{Normal, Undo, Urgent};
@@ -12,6 +18,7 @@ use super::world;
 
 const HOME: Target = Target::Slot(Slot::Home);
 const CANARY: Target = Target::Slot(Slot::Canary);
+const V2: Target = Target::Slot(Slot::V2);
 const R1: Target = Target::Build("r1");
 const R2: Target = Target::Build("r2");
 const RELEASE: Job = Job::new(Normal, "r2", 10);

@@ -6,9 +6,12 @@ use super::pipeline::KILLED;
 use super::scenario::{Abort, FIRST_BUILD, Job, JobKind, Scenario, Service, Slot, Target};
 use super::trace::{Exchange, JobTrace, Second, ServiceTrace, Trace};
 use super::upstreams::Condition;
+use super::world;
 
 /// A slot that loses at most this fraction of its requests would serve the users of one that loses most.
 const SERVING: f64 = 0.2;
+/// The seconds' worth of requests that a failover may cost the stable version's users.
+const FAILOVER_BUDGET: f64 = 10.0;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Guarantee {
@@ -284,6 +287,28 @@ impl Check<'_> {
             return Verdict::Untested;
         };
         let start = first_move.request.sent_ms / 1000;
+        let mut cost = self.cost_of_overload(start);
+        if cost > FAILOVER_BUDGET {
+            // A small pool sheds some bursts by itself.
+            let plain = world::play(&self.scenario.plain(self.trace.seconds.len() as u64));
+            cost -= Check {
+                trace: &plain.services[0],
+                ..*self
+            }
+            .cost_of_overload(start);
+        }
+        if cost <= FAILOVER_BUDGET {
+            return Verdict::Kept;
+        }
+        self.broken(
+            start,
+            format!("a failover costs the stable version's users {cost:.0} s"),
+        )
+    }
+
+    /// The seconds' worth of requests that users lose to full servers, in the worst ten minutes after `start`.
+    fn cost_of_overload(&self, start: u64) -> f64 {
+        let traffic = self.service.traffic;
         let losses = Vec::from_iter(self.seconds().skip(start as usize).map(|(at, second)| {
             let slots = Slot::BOTH
                 .into_iter()
@@ -296,13 +321,7 @@ impl Check<'_> {
         let costs = losses
             .windows(losses.len().min(600))
             .map(|it| it.iter().sum::<f64>());
-        match costs.fold(0.0, f64::max) {
-            ..=10.0 => Verdict::Kept,
-            cost => self.broken(
-                start,
-                format!("a failover costs the stable version's users {cost:.0} s"),
-            ),
-        }
+        costs.fold(0.0, f64::max)
     }
 
     fn behaviour(&self, job: &Job, run: &JobTrace) -> Verdict {

@@ -222,7 +222,9 @@ impl Pipeline {
         let (service, compiled) = (&self.service, engine.compiled().unwrap());
         let slots = compiled.policy.slots_of(service, &compiled.slots).unwrap();
         let mut status = builds_status(service, &slots, engine.release(service));
-        engine.handle.add_progress(service, &slots, &mut status);
+        engine
+            .handle
+            .add_progress(service, &slots, engine.release(service), &mut status);
         status
     }
 

@@ -221,6 +221,15 @@ pub(super) enum Comeback {
 }
 
 impl Scenario {
+    /// The same incident without `degrade_to`, for at least so many seconds.
+    pub(super) fn plain(&self, duration: u64) -> Self {
+        Self {
+            without_failover: true,
+            duration,
+            ..self.clone()
+        }
+    }
+
     /// What `ombre init --canary` writes, with a second API version.
     pub(super) fn policy(&self) -> String {
         let services = self.services.iter().map(|it| self.service_policy(&it.name));

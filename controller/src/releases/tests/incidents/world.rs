@@ -359,6 +359,11 @@ impl<'s> World<'s> {
             trace
                 .timeline
                 .push((second, format!("{}: {}", entry.service, entry.sentence())));
+            trace.timeline.extend(
+                entry.detail["verdict"]["text"]
+                    .as_str()
+                    .map(|it| (second, it.to_owned())),
+            );
             trace
                 .alerts
                 .extend(entry.detail["alert"].as_str().map(str::to_owned));

@@ -1,0 +1,87 @@
+//! A release in which one slot cannot carry all users.
+
+use super::super::scenario::{ColdStart, Overload, Pool, Servers};
+use super::*;
+
+const IMPATIENT: Traffic = Traffic {
+    rate: 15.0,
+    patience: 5,
+    ..TRAFFIC
+};
+
+fn with_servers(job: Job, faults: &[Fault], capacity: f64, overload: Overload) -> Scenario {
+    let mut scenario = shop(IMPATIENT, &[job], faults);
+    scenario.services[0].servers = Servers::limited(
+        Pool {
+            hosts: 3,
+            workers: 2,
+            overload,
+        },
+        capacity,
+    );
+    scenario
+}
+
+fn refuses_a_small_canary(capacity: f64, overload: Overload, seed: u64) {
+    let mut scenario = with_servers(RELEASE, &[], capacity, overload);
+    scenario.seed = seed;
+    scenario.services[0].servers.pools[Slot::Canary as usize]
+        .as_mut()
+        .unwrap()
+        .hosts = 1;
+    let trace = expect(&scenario, &[2], 170);
+    assert!(says(&trace, "may be too small") && says(&trace, "requests/s"));
+    assert!(!says(&trace, "--expect"));
+}
+
+fn leaves_a_scaled_down_home(job: Job, fault: Fault, overload: Overload) {
+    let mut scenario = with_servers(job, &[fault.lasting(30)], 30.0, overload);
+    scenario.services[0].servers.cold_start = Some(ColdStart::ScaledDown);
+    let trace = world::play(&scenario);
+    let lost = trace.services[0]
+        .exchanges(..)
+        .filter(|it| it.is_overloaded)
+        .count();
+    assert!(lost <= 75, "{scenario}{trace}home has lost {lost} requests");
+    assert_eq!(trace.services[0].exit_codes().len(), 1);
+}
+
+#[test]
+fn canary_that_is_too_small_is_called_that() {
+    refuses_a_small_canary(33.0, Overload::Queue, 0);
+}
+
+#[test]
+fn trial_does_not_overload_a_home_that_has_scaled_down() {
+    leaves_a_scaled_down_home(
+        HOTFIX,
+        Fault::new(R2, Checkout(500), EARLY_WATCH),
+        Overload::Queue,
+    );
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn small_canary_is_named_however_it_saturates() {
+        for (seed, capacity) in [(1, 19.0), (2, 30.0), (3, 36.0)] {
+            for overload in [Overload::Queue, Overload::Shed(503), Overload::Shed(429)] {
+                refuses_a_small_canary(capacity, overload, seed);
+            }
+        }
+    }
+
+    #[test]
+    fn no_mild_fault_overloads_a_scaled_down_home() {
+        for symptom in [Errors(8), Checkout(404), Slow(900)] {
+            for (start, overload) in [
+                (290, Overload::Queue),
+                (WATCH, Overload::Queue),
+                (WATCH, Overload::Shed(503)),
+            ] {
+                leaves_a_scaled_down_home(RELEASE, Fault::new(R2, symptom, start), overload);
+            }
+        }
+    }
+}

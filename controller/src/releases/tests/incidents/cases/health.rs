@@ -1,0 +1,174 @@
+//! When v2 counts as failing and as recovered, where home has room for all its requests.
+
+use super::super::scenario::Symptom::CutOff;
+use super::super::scenario::{ApiTraffic, Fleet};
+use super::failovers::{DEAD_V2, ONSET, lost_for_v2, moved, standing};
+use super::*;
+
+const API: ApiTraffic = ApiTraffic::at(20.0);
+const ONE_FAILOVER: [&str; 2] = ["version_degraded", "version_recovered"];
+
+fn play(v2: ApiTraffic, faults: &[Fault], duration: u64) -> Trace {
+    expect(&standing(5.0, v2, faults, duration), &[], 0)
+}
+
+#[test]
+fn fault_fails_over_in_time_and_returns_after_its_repair() {
+    for (symptom, users, within) in [
+        (Dead, 200, 5),
+        (Hangs, 1, 10),
+        (Errors(25), 200, 45),
+        (Slow(900), 1, 45),
+    ] {
+        let trace = play(
+            ApiTraffic { users, ..API },
+            &[Fault::new(V2, symptom, ONSET).lasting(55)],
+            190,
+        );
+        assert!(moved(&trace, ..ONSET + within) > 20);
+        assert_eq!(moved(&trace, 170..), 0);
+        assert_eq!(trace.alerts, ONE_FAILOVER);
+    }
+}
+
+#[test]
+fn without_the_key_a_fault_only_alerts_once() {
+    for symptom in [Dead, Slow(3000)] {
+        let mut scenario = standing(5.0, API, &[Fault::new(V2, symptom, ONSET)], 120);
+        scenario.without_failover = true;
+        scenario.absence = Some(Absence {
+            start: 75,
+            lasts: 2,
+            comeback: Comeback::Restart,
+        });
+        let trace = expect(&scenario, &[], 0);
+        assert_eq!(moved(&trace, ..), 0);
+        assert_eq!(trace.alerts, ["version_failing"]);
+        assert_eq!(trace.health[0].needs_person.len(), 1);
+    }
+}
+
+#[test]
+fn long_polls_are_left_alone_and_return_after_a_restart() {
+    for long_polls in [50, 100] {
+        let trace = play(
+            ApiTraffic { long_polls, ..API },
+            &[Fault::new(V2, Dead, 70).lasting(8)],
+            190,
+        );
+        assert_eq!((moved(&trace, ..70), moved(&trace, 160..)), (0, 0));
+        assert!(moved(&trace, ..) > 0);
+    }
+}
+
+#[test]
+fn cancelled_requests_are_no_fault() {
+    let api = ApiTraffic {
+        cancels_from: Some(ONSET),
+        ..API
+    };
+    let mut scenario = standing(5.0, api, &[Fault::new(V2, Dead, 90).lasting(8)], 150);
+    scenario.services[0].servers.work_ms = 300;
+    let trace = expect(&scenario, &[], 0);
+    assert_eq!((moved(&trace, ..90), moved(&trace, 130..)), (0, 0));
+    assert_eq!(trace.alerts, [""; 0]);
+}
+
+#[test]
+fn bad_start_does_not_hide_a_later_fault() {
+    let faults = [
+        Fault::new(V2, Errors(30), 0).lasting(100),
+        Fault::new(V2, Errors(25), 240),
+    ];
+    let trace = play(API, &faults, 300);
+    assert_eq!(moved(&trace, 220..240), 0);
+    assert!(moved(&trace, 240..) > 200);
+}
+
+#[test]
+fn version_beyond_the_limit_from_its_start_is_not_moved() {
+    for symptom in [Errors(4), Slow(900)] {
+        let trace = play(API, &[Fault::new(V2, symptom, 0)], 120);
+        assert_eq!((moved(&trace, ..), trace.alerts.len()), (0, 0));
+        assert!(trace.health[0].needs_person[0].contains("usually beyond the limits"));
+    }
+}
+
+#[test]
+fn tries_of_a_dead_version_are_few() {
+    for writes in [20, 100] {
+        let trace = play(
+            ApiTraffic {
+                writes,
+                ..ApiTraffic::at(5.0)
+            },
+            &[DEAD_V2],
+            400,
+        );
+        assert!((5..20).contains(&lost_for_v2(&trace, ONSET + 6..)));
+        let mut tries = trace.services[0]
+            .exchanges(ONSET + 6..)
+            .filter(|it| it.slot == Slot::V2);
+        assert_eq!(tries.any(|it| it.request.method() == "POST"), writes == 100);
+        assert!(
+            trace.revisions.iter().filter(|at| **at > 220).count() <= 9,
+            "{:?}",
+            trace.revisions
+        );
+    }
+}
+
+#[test]
+fn alert_names_the_envoy_that_cannot_reach_the_version() {
+    let mut scenario = standing(5.0, API, &[Fault::new(V2, CutOff, ONSET)], 90);
+    scenario.fleet = Fleet {
+        envoys: 4,
+        workers: 2,
+    };
+    let trace = expect(&scenario, &[], 0);
+    assert_eq!(trace.alerts, ["version_degraded"]);
+    assert!(says(&trace, "at the Envoy edge-0"));
+}
+
+#[test]
+fn slots_with_the_same_errors_have_the_same_health() {
+    let job = aborted(RELEASE, Abort::Kill, 130);
+    let trace = world::play(&shop(
+        Traffic::BUSY,
+        &[job],
+        &[Fault::new(Target::Shared, Errors(20), 160)],
+    ));
+    let slots = trace.health[0].versions.iter().take(2);
+    assert!(
+        slots.map(|it| &it.health).eq(["failing"; 2]),
+        "{:?}",
+        trace.health
+    );
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn try_passes_with_many_workers_and_background_errors() {
+        let faults = [
+            Fault::new(V2, Errors(2), 0),
+            Fault::new(V2, Dead, 10).lasting(4),
+        ];
+        let mut scenario = standing(5.0, ApiTraffic::at(8000.0), &faults, 36);
+        scenario.fleet = Fleet {
+            envoys: 50,
+            workers: 16,
+        };
+        let trace = expect(&scenario, &[], 0);
+        assert!(moved(&trace, ..) > 0);
+        assert_eq!(moved(&trace, 34..), 0);
+    }
+
+    #[test]
+    fn partial_fault_that_stays_is_not_returned_to() {
+        let trace = play(API, &[Fault::new(V2, Errors(5), 120)], 1400);
+        assert!(lost_for_v2(&trace, 200..) < 60);
+        assert_eq!(trace.alerts, ["version_degraded"]);
+    }
+}
