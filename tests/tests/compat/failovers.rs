@@ -31,9 +31,9 @@ const DEADLINE: Duration = Duration::from_secs(120);
 const STAGES: [(&str, &str); 5] = [
     ("degraded", "the next try is in"),
     ("trying", "a few that try"),
-    ("reverted", "taken back"),
+    ("reverted", "none of its clients is moved"),
     ("returning", "of its clients back"),
-    ("moving", "a few of its clients first"),
+    ("moving", "of its clients first"),
 ];
 
 /// By service.
@@ -113,10 +113,10 @@ pub(super) async fn record(release: &Path) -> Result<()> {
     send_until(&installation, "trying", "the next try is in").await?;
     send_until(&installation, "degraded", "the next try is in 39s").await?;
     send_until(&installation, "returning", "the next try is in").await?;
-    send_until(&installation, "reverted", "taken back").await?;
+    send_until(&installation, "reverted", "none of its clients is moved").await?;
     installation.v2().set_faults(Faults::default());
     send_until(&installation, "returning", "25% of its clients back").await?;
-    send_until(&installation, "moving", "a few of its clients first").await?;
+    send_until(&installation, "moving", "of its clients first").await?;
     eventually(DEADLINE, "Envoy moves the first users", async || {
         ensure!(users_on_v2(&installation, "moving").await?.len() < USERS);
         Ok(())

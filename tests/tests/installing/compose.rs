@@ -216,7 +216,7 @@ mod long {
             "build fix is promoted",
         )
         .await?;
-        ends(unwanted, 2, "the urgent build fix takes over").await?;
+        ends(unwanted, 2, "was replaced by build fix").await?;
         host.rests_on("fix").await?;
         ends(host.job("--undo --build one")?, 0, "build one is promoted").await?;
         host.rests_on("one").await?;

@@ -8,6 +8,8 @@ mod guards;
 mod home;
 mod jobs;
 mod lost_state;
+mod messages;
+mod outages;
 mod readiness;
 mod recipes;
 mod records;

@@ -3,6 +3,7 @@
 
 mod alerts;
 mod candidates;
+mod capacity;
 mod slots;
 mod takeovers;
 mod unnoticed;
@@ -118,6 +119,14 @@ impl<'g> Story<'g> {
     fn by_accept(self) -> Ask {
         let request = self.service.get("/cart");
         request.header("accept", "application/vnd.api+v2")
+    }
+
+    /// What a command prints that must fail.
+    async fn refusal(self, line: &str) -> Result<String> {
+        match self.gateway.ombre(line).await {
+            Ok(printed) => anyhow::bail!("it has succeeded: {printed}"),
+            Err(error) => Ok(error.to_string()),
+        }
     }
 
     /// Lets caches keep what the stable version answers.

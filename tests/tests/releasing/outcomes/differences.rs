@@ -97,7 +97,7 @@ mod long {
             prints(
                 stack,
                 &["history", "shop"],
-                "a test started: v2 is lowered from 100% to 50%",
+                "a trial has started: v2 is lowered from 100% to 50%",
             )
             .await
             .map(drop)

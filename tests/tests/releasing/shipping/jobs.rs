@@ -20,7 +20,7 @@ async fn hotfix_overtakes_a_release_a_queue_and_a_blackout() -> Result<()> {
         prints(stack, &["status", "shop"], "queued: b").await?;
         run(stack, "blackout --for 1h --reason incident", 0, "").await?;
         run(stack, &line("--build fix --urgent"), 0, "stable on v1").await?;
-        ends(running, 2, "the urgent build fix takes over").await?;
+        ends(running, 2, "was replaced by build fix").await?;
         ends(queued, 2, "would overwrite the later build fix").await?;
         run(stack, &line("--build b"), 2, "pass `--retry`").await?;
         deployed(stack, "v2=a v2=fix v1=fix").await?;
@@ -175,7 +175,7 @@ mod long {
             deployed(stack, "v2=a v2=b").await?;
             stack.change_policy(&policy).await?;
             ends(next, 0, "build b is promoted, and stable on v1").await?;
-            prints(stack, &["history", "shop"], "build b takes over").await?;
+            prints(stack, &["history", "shop"], "replaced by build b").await?;
             load.stop().await?.check()
         })
         .await

@@ -96,6 +96,29 @@ async fn long_release_outlives_its_job() -> Result<()> {
 }
 
 #[tokio::test]
+async fn script_reads_a_squashed_commit_after_a_named_build() -> Result<()> {
+    with_home(async |stack| {
+        make_deploy_executable(stack)?;
+        fs::write(stack.dir().join("fail-v2"), "")?;
+        fs::write(
+            stack.dir().join("release"),
+            scripts("Releasing commits in order")?.concat(),
+        )?;
+        run(stack, "release shop --stable v1 --build r1", 0, "").await?;
+        let base = commit(stack, "base", &[])?;
+        let squashed = commit(
+            stack,
+            "Clean up\n\n* Remove a page\n\nOmbre-Expect: GET /shop/old/{id} 404\n\n* Fix a typo",
+            &[&base],
+        )?;
+        let job = shell(stack, &format!("exec sh release {squashed} main"), &[])?;
+        ends(job, 1, "OMBRE_EXPECT declares `GET /shop/old/* 404`").await?;
+        deployed(stack, &format!("v2={squashed}")).await
+    })
+    .await
+}
+
+#[tokio::test]
 async fn separate_smoke_test_checks_who_answered() -> Result<()> {
     with_home(async |stack| {
         let page = scripts("Separate commands")?;
@@ -144,7 +167,7 @@ mod long {
             prints(stack, &["status", "shop"], "ramping on v2").await?;
             fs::write(stack.dir().join("block-v1"), "")?;
             let hotfix = push(stack, &fix, "hotfix/login")?;
-            ends(running, 2, "takes over").await?;
+            ends(running, 2, "was replaced by build").await?;
             // The CI starts the pending commit once the running one has left its branch's group.
             let lacks_fix = format!("{second} lacks {fix}");
             ends(push(stack, &second, "main")?, 2, &lacks_fix).await?;

@@ -36,7 +36,7 @@ async fn each_release_has_a_start_a_result_and_a_row() -> Result<()> {
             "in staging: build a got no users: the deploy command for v2 failed",
             "build b got no users: v2 did not become ready",
             ": search",
-            "did not get home: the deploy command for v1 failed",
+            "has not been deployed to home: the deploy command for v1 failed",
             "build cccccccccc is promoted, after",
             "the release of build d has started",
             ":rotating_light:",

@@ -177,6 +177,27 @@ mod long {
     }
 
     #[tokio::test]
+    async fn one_request_of_a_colleague_does_not_void_the_test() -> Result<()> {
+        with_deploy(
+            quick("within: 10s, on_no_traffic: withdraw"),
+            async |stack| {
+                stack
+                    .change_policy(
+                        &quick_policy("within: 10s, on_no_traffic: withdraw")
+                            .replace("weight: 50", "weight: 1"),
+                    )
+                    .await?;
+                write_test(stack, &curl("/shop/cart"))?;
+                let job = start(stack, &line("--build a --smoke ./smoke"))?;
+                prints(stack, &["status", "shop"], "is the candidate").await?;
+                ensure!(version(stack, "/shop/cart", 1).await? == "v1");
+                ends(job, 0, "so its smoke test counts as its traffic").await
+            },
+        )
+        .await
+    }
+
+    #[tokio::test]
     async fn test_stands_in_for_traffic_unless_it_is_a_health_check() -> Result<()> {
         let rollout = "within: 4s, on_no_traffic: withdraw";
         with_deploy(quick(rollout), async |stack| {

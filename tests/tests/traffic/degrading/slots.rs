@@ -2,10 +2,12 @@
 
 use std::cell::Cell;
 
-use super::*;
+use axum::http::StatusCode;
+use axum::routing::get;
+use axum::{Json, Router};
 
-/// Only home knows this path, so a rescue would turn the canary's 404 into a 200.
-const OLD_PATH: &str = "/api/v2/old";
+use super::*;
+use crate::releasing::shipping::verdicts::replace;
 
 /// Releases a good build on the canary, and then brings it home.
 async fn release(story: Story<'_>, moved: &Clients, build: &str) -> Result<()> {
@@ -17,12 +19,15 @@ async fn release(story: Story<'_>, moved: &Clients, build: &str) -> Result<()> {
         has_ended.set(true);
         printed
     };
-    // A release that follows another one also counts the last report from before its start.
-    story.service.stable.reset_counts();
-    next_requests(moved, 40).await?;
+    let began = Instant::now();
     let (printed, watched) = tokio::join!(job, watch(story, &has_ended));
     let printed = watched.and(printed)?;
     ensure!(printed.contains("deploy it to home"), printed);
+    let exchanges = moved.since(began);
+    let returns = exchanges.windows(2).filter(
+        |it| matches!(it, [first, next] if first.is_from("canary") && next.is_from("home")),
+    );
+    ensure!(returns.count() >= 5, "the moved users were not split");
     are_served_by(moved, "canary").await?;
     let printed = gateway.ombre(&format!("{release} -- true")).await?;
     ensure!(printed.contains("stable on home"), printed);
@@ -31,45 +36,18 @@ async fn release(story: Story<'_>, moved: &Clients, build: &str) -> Result<()> {
 
 /// Checks moved requests again and again, until the release has ended.
 async fn watch(story: Story<'_>, has_ended: &Cell<bool>) -> Result<()> {
-    let (mut has_pins, mut has_comparison) = (false, false);
+    let mut has_pins = false;
     while !has_ended.get() {
         has_pins |= has_pin(&open_page(story, "/cart").await?);
-        let release = story
-            .gateway
-            .controller
-            .json("/v1/services/shop")
-            .await
-            .ok();
-        let page = open_page(story, OLD_PATH).await?;
-        let upstream = page.echo()?.version;
-        if upstream != "v2" {
+        let page = open_page(story, V2_PATH).await?;
+        if page.echo()?.version != "v2" {
             is_not_stored(&page)?;
-            let is_rescued = page.decision("version") != Some(upstream.as_str());
-            ensure!(!has_pin(&page) && !is_rescued, page.seen());
-        }
-        if let Some(release) = release.filter(|it| upstream == "home" && is_split(it)) {
-            has_comparison |= compares_only_own_requests(story, &release)?;
+            ensure!(!has_pin(&page), page.seen());
         }
         tokio::time::sleep(Duration::from_millis(400)).await;
     }
     ensure!(has_pins, "the release has pinned no page");
-    ensure!(has_comparison, "the release has compared no request");
     Ok(())
-}
-
-fn is_split(release: &Value) -> bool {
-    let share = release.get("share").and_then(Value::as_f64);
-    share.is_some_and(|share| share > 0.0 && share < 100.0)
-}
-
-/// Returns whether the release has counted any request of home.
-fn compares_only_own_requests(story: Story<'_>, release: &Value) -> Result<bool> {
-    let compared = release.pointer("/judgement/stable/requests");
-    let compared = compared.and_then(Value::as_u64).unwrap_or_default();
-    let served = story.service.stable.counts().paths;
-    let own = served.get("/cart").copied().unwrap_or_default();
-    ensure!(compared <= own, "{compared} are compared of {served:?}");
-    Ok(compared > 0)
 }
 
 async fn open_page(story: Story<'_>, path: &str) -> Result<Answer> {
@@ -83,7 +61,7 @@ fn has_pin(page: &Answer) -> bool {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn moved_requests_stay_out_of_releases() -> Result<()> {
+async fn moved_requests_follow_the_rollout() -> Result<()> {
     let service = ServiceSettings::new("shop")
         .with_degrade_to()
         .with("rollout: { weight: 50, within: 14s, watch: 3s }")
@@ -92,7 +70,7 @@ async fn moved_requests_stay_out_of_releases() -> Result<()> {
     GatewaySettings::new([service])
         .run(async |gateway| {
             let story = Story::of(gateway, "shop")?;
-            story.service.canary.set_missing(OLD_PATH);
+
             let [_own, clients] = story.begin(story.by_path()).await?;
             let _more = story.clients(story.service.get("/cart"));
             story.service.v2.set_faults(outage());
@@ -107,7 +85,21 @@ async fn moved_requests_stay_out_of_releases() -> Result<()> {
             let exchanges = clients.since(moved);
             let lost = Vec::from_iter(exchanges.iter().filter(|it| !it.is_ok && !it.is_from("v2")));
             ensure!(lost.is_empty(), "{lost:?}");
-            Ok(())
+
+            let broken = Router::new().route(V2_PATH, get(StatusCode::INTERNAL_SERVER_ERROR));
+            replace(
+                &story.service.canary,
+                broken.fallback(Json(vec!["item"; 80])),
+            )
+            .await?;
+            let refusal = story
+                .refusal("release shop --build c --force -- true")
+                .await?;
+            ensure!(
+                refusal.contains("rolled back") && refusal.contains("/cart -> error, rescued"),
+                refusal
+            );
+            are_served_by(&clients, "home").await
         })
         .await
 }
