@@ -77,12 +77,17 @@ impl MoveContext<'_> {
     /// Why a release moves.
     pub(in crate::releases) fn because(&self, proposal: &Proposal) -> Option<String> {
         let cause = self.cause(proposal)?;
+        let ends_steps = matches!(
+            proposal.before.as_ref()?.phase,
+            Phase::Probing { .. } | Phase::Lowering { .. }
+        );
         Some(match verdict::split_sessions(&proposal.after) {
             Some(advice) if proposal.after.phase.share() == Share::ZERO => {
                 format!("{advice}. Evidence: {cause}")
             }
             _ if matches!(proposal.after.phase, Phase::FailedBack { .. })
-                && matches!(proposal.event, Some(Event::Judged { .. }))
+                && (matches!(proposal.event, Some(Event::Judged { .. }))
+                    || ends_steps && proposal.after.record.saturation.is_some())
                 && let Some(advice) = self
                     .member
                     .and_then(|it| verdict::declaration(&proposal.after, it)) =>

@@ -34,8 +34,8 @@ use sweep::sweep;
 
 #[test]
 fn first_seeds_keep_the_guarantees() {
-    // Few seeds have a wrong move. This is the first.
-    let sweep = sweep((0..8).chain([9]));
+    // Few seeds have a wrong move, or a failover that does not fit.
+    let sweep = sweep((0..8).chain([9, 224]));
     assert_eq!(sweep.failed, [0; 0]);
     assert_eq!(sweep.untested, [], "add a seed that tests each of these");
 }
@@ -70,7 +70,7 @@ mod long {
         assert!(refused.len() * 20 <= seeds().count());
     }
 
-    /// `docs/limits.md` names the incidents in which a guarantee cannot be kept.
+    /// `docs/reference/limits.md` names the incidents in which a guarantee cannot be kept.
     #[test]
     fn drawn_incidents_keep_the_guarantees() {
         let failed = sweep(seeds()).failed;

@@ -41,6 +41,8 @@ const ENOUGH_MOVED: u64 = 20;
 const LOAD_WINDOW: Millis = Millis::from_secs(10);
 /// After this time without a move, the stable version's failures are its own, and no longer a blip or a draining queue.
 const CATCH_UP: Millis = Millis::from_secs(45);
+/// Strain delays a step for at most this long, because steady errors of the stable version look the same.
+const MAX_STRAIN: Millis = Millis::from_secs(60);
 /// The evidence that ends a return, in nats. A mistake costs only another wait.
 const RELAPSE: f64 = 4.5;
 /// The first and the longest wait before a move that was taken back is made again.
@@ -254,10 +256,8 @@ impl Episode {
     /// What speaks against the present move. The stable version's own users come first.
     fn setback(&self, pair: Pair<'_>, now: Moment) -> Option<Setback> {
         self.kept()?;
-        if let Some(harm) = self
-            .baseline
-            .harm(pair, self.is_stable_full(), self.moved_at, now)
-        {
+        let room = self.baseline.room(self.throttle, pair);
+        if let Some(harm) = self.baseline.harm(pair, room, self.moved_at, now) {
             return Some(Setback::StableHarmed(harm));
         }
         let setback = pair.setback(&self.fault, self.moved_at, now)?;
@@ -302,7 +302,9 @@ impl Episode {
         let may_hang = moved.arrived() > 0
             && moved.ended() == 0
             && now.since(self.since) < HANG_TIMEOUT.saturating_mul(2);
-        let is_strained = throttle.is_full() && self.baseline.is_strained(pair, self.moved_at, now);
+        let room = self.baseline.room(self.throttle, pair);
+        let is_strained = now.since(self.since) < MAX_STRAIN
+            && self.baseline.is_strained(pair, room, self.moved_at, now);
         match throttle.raised(load(pair, now), now) {
             raised if raised != self.throttle && !may_hang && !is_strained => {
                 self.following(raised, now)

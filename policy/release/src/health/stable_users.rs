@@ -9,6 +9,7 @@ use super::background::Symptom;
 use super::counts::Counts;
 use super::monitor::Monitor;
 use super::moves::Pair;
+use super::throttle::Throttle;
 use super::window::{Span, evidence};
 use crate::detect::queue;
 use crate::duration::{Millis, Moment};
@@ -19,6 +20,10 @@ use crate::wilson;
 const MIN_EVIDENCE: f64 = 6.0;
 /// The same once the version has been full, which makes more harm likely.
 const REPEAT_EVIDENCE: f64 = 3.0;
+/// The same for a version that sheds bursts by itself, where each moved request displaces a part of another.
+const SATURATED_EVIDENCE: f64 = 2.0;
+/// A version's own losses are taken for shedding if this many of its requests are slow too.
+const SATURATED_SLOW: f64 = 0.05;
 /// With less evidence than this, the harm is over.
 const CALM_EVIDENCE: f64 = 1.0;
 /// A severe harm shows in the shortest of these windows, and a mild one only in the longest.
@@ -48,6 +53,16 @@ const DRAIN_TIMEOUT: Millis = Millis::from_secs(60);
 pub(super) struct Baseline {
     losses: Count,
     slow: Count,
+}
+
+/// What a failover has shown of the stable version's capacity. The less it has, the less evidence stops a move.
+#[derive(Clone, Copy)]
+pub(super) enum Room {
+    Unknown,
+    /// A step has overloaded it.
+    Limited,
+    /// It has had a setback, and is nearly full without any moved request.
+    Saturated,
 }
 
 /// A kind of harm, and the ratio of it that is not due to the move.
@@ -85,8 +100,29 @@ impl Baseline {
         }
     }
 
-    /// Whether its users fare worse than this since a move, with or without evidence that rules chance out.
-    pub(super) fn is_strained(self, pair: Pair<'_>, moved_at: Moment, now: Moment) -> bool {
+    /// How little room the stable version has shown.
+    pub(super) fn room(self, throttle: Option<Throttle>, pair: Pair<'_>) -> Room {
+        let sheds = self.losses.ratio() > pair.limits.errors && self.slow.ratio() > SATURATED_SLOW;
+        match throttle {
+            Some(_) if sheds => Room::Saturated,
+            Some(throttle) if throttle.is_full() => Room::Limited,
+            _ => Room::Unknown,
+        }
+    }
+
+    /// Whether its users fare too badly since a move for a larger share, even if that may be chance.
+    pub(super) fn is_strained(
+        self,
+        pair: Pair<'_>,
+        room: Room,
+        moved_at: Moment,
+        now: Moment,
+    ) -> bool {
+        let allowed = match room {
+            Room::Unknown => return false,
+            Room::Limited => 1.0 / TOLERANCE,
+            Room::Saturated => 0.5 / TOLERANCE,
+        };
         let counts = pair
             .stable
             .users
@@ -94,21 +130,21 @@ impl Baseline {
             .counts();
         self.limits(pair)
             .iter()
-            .any(|it| (it.measure)(&counts).ratio() > it.ratio / TOLERANCE)
+            .any(|it| (it.measure)(&counts).ratio() > allowed * it.ratio)
     }
 
     /// The requests that show harm since a move.
     pub(super) fn harm(
         self,
         pair: Pair<'_>,
-        was_full: bool,
+        room: Room,
         moved_at: Moment,
         now: Moment,
     ) -> Option<Count> {
-        let nats = if was_full {
-            REPEAT_EVIDENCE
-        } else {
-            MIN_EVIDENCE
+        let nats = match room {
+            Room::Unknown => MIN_EVIDENCE,
+            Room::Limited => REPEAT_EVIDENCE,
+            Room::Saturated => SATURATED_EVIDENCE,
         };
         let usual = pair.own.background.counts().unserved().ratio();
         let found = WINDOWS.into_iter().find_map(|window| {
