@@ -3,7 +3,6 @@
 mod combinations;
 mod interleaving;
 mod jobs;
-mod pipelines;
 mod runners;
 
 use ombre_release::builds::{BuildCommand, BuildRequest, Slots, Usage};

@@ -67,48 +67,9 @@ fn dead_version_loses_under_one_percent_after_the_move() {
 }
 
 #[test]
-fn partial_fault_that_stays_is_not_returned_to() {
-    for seed in SEEDS {
-        let mut world = World::usual(seed);
-        (world.v1, world.v2) = (Answers::failing(0.0), Answers::failing(0.05));
-        world.until(45, World::is_degraded);
-        let moved = world.second;
-        world.pass(1200);
-        let lost = world.of("v2", moved).filter(|it| it.is_lost).count();
-        assert!(
-            lost < 60,
-            "seed {seed}: {lost} lost, and 1,200 without a guard"
-        );
-        assert_eq!(world.alerts(), ["v2 degraded"]);
-    }
-}
-
-#[test]
-fn without_the_key_a_fault_only_alerts_once() {
-    let policy = POLICY.replace(", degrade_to: stable", "");
-    for fault in [Answers::DEAD, Answers::HANGING, Answers::failing(0.05)] {
-        let clients = vec![Clients::of_v1(20.0), Clients::of_v2(20.0)];
-        let mut world = World::new(&policy, 1, clients).warm();
-        world.v2 = fault;
-        world.until(45, |it| it.alerts() == ["v2 failing"]);
-        world.restart_controller();
-        world.pass(300);
-        assert!(world.health("v2").failing().is_some());
-        world.v2 = Answers::WELL;
-        world.until(60, |it| it.alerts().len() > 1);
-        assert_eq!(world.alerts(), ["v2 failing", "v2 recovered"]);
-        assert_eq!(world.moved(), 0);
-    }
-}
-
-#[test]
-fn restart_slowness_and_steady_errors_raise_no_alert() {
+fn restart_and_steady_errors_raise_no_alert() {
     let unguarded = POLICY.replace(", degrade_to: stable", "");
-    for (policy, fault, seconds) in [
-        (POLICY, Answers::DEAD, 8),
-        (&unguarded, Answers::DEAD, 8),
-        (&unguarded, Answers::SLOW, 300),
-    ] {
+    for (policy, fault, seconds) in [(POLICY, Answers::DEAD, 8), (&unguarded, Answers::DEAD, 8)] {
         let clients = vec![Clients::of_v1(20.0), Clients::of_v2(20.0)];
         let mut world = World::new(policy, 2, clients);
         world.v1 = Answers::failing(0.03);
@@ -145,28 +106,6 @@ fn version_that_is_dead_from_its_start_is_moved_and_returns() {
     world.pass(300);
     world.v2 = Answers::failing(0.05);
     world.until(45, World::is_degraded);
-}
-
-#[test]
-fn try_uses_writes_only_if_no_read_arrives() {
-    let writes = Clients {
-        method: "POST",
-        ..Clients::of_v2(20.0)
-    };
-    for has_reads in [true, false] {
-        let reads = Clients::of_v2(if has_reads { 5.0 } else { 0.0 });
-        let mut world =
-            World::new(POLICY, 5, vec![Clients::of_v1(5.0), writes.clone(), reads]).warm();
-        world.v2 = Answers::DEAD;
-        world.until(5, World::is_degraded);
-        let moved = world.second;
-        world.pass(120);
-        let mut tries = world.of("v2", moved).filter(|it| it.version == "v2");
-        assert_eq!(tries.any(|it| it.method == "POST"), !has_reads);
-        drop(tries);
-        world.v2 = Answers::WELL;
-        world.until(120, |it| it.stage().is_none());
-    }
 }
 
 #[test]

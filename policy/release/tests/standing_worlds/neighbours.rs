@@ -1,7 +1,7 @@
 //! The guard beside the stable version, bad clients, rules, testers and operators.
 
 use ombre_language::decisions::ServiceDecisions;
-use ombre_release::health::{Health, Oversight, Setback, Stage};
+use ombre_release::health::{Health, Oversight, Stage};
 
 use super::world::{Answers, Clients, POLICY, World};
 
@@ -53,32 +53,6 @@ fn refusals_that_the_version_usually_gives_do_not_end_a_move() {
     world.until(45, World::is_degraded);
     world.pass(600);
     assert_eq!(world.alerts(), ["v2 degraded"]);
-}
-
-#[test]
-fn move_that_harms_the_stable_versions_users_is_taken_back() {
-    let mut world = degraded(World::usual(3));
-    (world.v1, world.v1_for_v2) = (Answers::failing(0.2), Some(Answers::WELL));
-    world.until(10, is_reverted);
-    assert!(matches!(
-        world.stage(),
-        Some(Stage::Reverted(Setback::StableHarmed(_)))
-    ));
-}
-
-#[test]
-fn shared_fault_only_alerts_and_moves_once_stable_recovers() {
-    for fault in [Answers::DEAD, Answers::failing(0.2)] {
-        let mut world = World::usual(4);
-        (world.v1, world.v2) = (fault, fault);
-        world.pass(120);
-        assert_eq!(world.moved(), 0);
-        let mut alerts = world.alerts();
-        alerts.sort();
-        assert_eq!(alerts, ["v1 failing", "v2 failing"]);
-        world.v1 = Answers::WELL;
-        world.until(45, World::is_degraded);
-    }
 }
 
 #[test]

@@ -62,7 +62,6 @@ pub(super) struct Clients {
 pub(super) struct Seen {
     pub(super) second: u64,
     pub(super) clients: &'static str,
-    pub(super) method: &'static str,
     /// Empty if the filter refused it.
     pub(super) version: String,
     pub(super) is_lost: bool,
@@ -290,7 +289,6 @@ impl World {
         let mut seen = Seen {
             second: self.second,
             clients: clients.name,
-            method: clients.method,
             version: String::new(),
             is_lost: true,
             headers: BTreeMap::new(),
