@@ -505,9 +505,7 @@ spec:
                     description: "Where the candidate's writes are replayed in a rollback. Default: the versions share their data."
                     properties:
                       apply_url:
-                        description: >-
-                          The `http` or `https` address that applies one entry to the version that takes
-                          over.
+                        description: The `http` or `https` address that applies one entry to the stable version.
                         type: string
                       apply_urls:
                         additionalProperties:
