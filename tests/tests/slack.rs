@@ -42,6 +42,11 @@ impl Slack {
         })
     }
 
+    pub(crate) fn has_siren(&self) -> bool {
+        let messages = self.messages.lock().unwrap_or_else(PoisonError::into_inner);
+        messages.iter().any(|it| it.contains(":rotating_light:"))
+    }
+
     /// Waits until it has one message about the service for each of these texts.
     pub(crate) async fn has(&self, service: &str, expected: &[&str]) -> Result<()> {
         eventually(LONG * 2, "Slack has the messages", async || {

@@ -72,7 +72,9 @@ async fn after_diversion(status: u16, check: impl AsyncFnOnce(&Stack) -> Result<
 async fn tenant_that_v1_cures_fails_v2_back() -> Result<()> {
     after_diversion(200, async |stack| {
         phase(stack, "failed_back").await?;
-        prints(stack, &["history", "shop"], "test").await.map(drop)
+        prints(stack, &["history", "shop"], "in a trial with v1")
+            .await
+            .map(drop)
     })
     .await
 }

@@ -39,14 +39,14 @@ async fn cancelled_and_replaced_builds_have_not_failed() -> Result<()> {
         ends(job, 2, "build b was replaced by build first at").await?;
         serves(stack, "v1").await?;
 
-        // A siren would stand between the quote and the service.
-        let replaced = r#""*shop*: build b rolled back"#;
+        let replaced = "replaced by build first";
         slack
             .has(
                 "shop",
                 &["has started", "cancelled the job", "has started", replaced],
             )
             .await?;
+        ensure!(!slack.has_siren(), "nothing has failed");
         let table = printed(stack, &["releases", "shop"])?;
         ensure!(
             table.contains("superseded") && !table.contains("rolled_back"),
