@@ -1,4 +1,4 @@
-# envoy/envoy.yaml with the filter as a dynamic module (docs/module.md). Only the two parts with comments differ; that
+# envoy/envoy.yaml with the filter as a dynamic module (docs/envoy/module.md). Only the two parts with comments differ; that
 # file explains the rest. Envoy looks for libombre.so in the folder that
 # ENVOY_DYNAMIC_MODULES_SEARCH_PATH names in its environment.
 

@@ -23,7 +23,7 @@ pub(crate) struct Args {
 pub(crate) enum Command {
     #[command(flatten)]
     Part(Part),
-    /// The parts whose figures are published in docs/performance.md.
+    /// The parts whose figures are published in docs/reference/performance.md.
     Published,
     /// The external processor, which `requests` starts.
     #[command(hide = true)]

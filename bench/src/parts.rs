@@ -70,7 +70,7 @@ impl Part {
         ]
     }
 
-    /// The benchmarks of `docs/performance.md`, in its order.
+    /// The benchmarks of `docs/reference/performance.md`, in its order.
     pub(crate) fn published() -> Vec<(&'static str, Self)> {
         let requests = Self::Requests {
             build: Vec::new(),

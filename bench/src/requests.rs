@@ -176,7 +176,7 @@ pub(crate) fn run(effort: Effort, builds: &[Build], selection: &Selection) -> Re
     report::write("requests", &text, &Value::Object(all))
 }
 
-/// The chart in `docs/performance.md`.
+/// The chart in `docs/reference/performance.md`.
 fn overview(measured: &[Measured<'_>]) -> String {
     let bar = |(name, label)| Some((label, added(measured, name)?));
     let bars: Vec<_> = OVERVIEW.into_iter().filter_map(bar).collect();

@@ -264,7 +264,7 @@ pub enum Subcommand {
     Restore(backup::RestoreArgs),
     /// Create or upgrade the PostgreSQL schema. Required before `serve --store`.
     Migrate(migrate::MigrateArgs),
-    /// Confirm rollout state after a restore or a lossy failover. Needed when PostgreSQL has lost recent changes,
+    /// Confirm rollout state after a restore or a lossy database failover. Needed when PostgreSQL has lost recent changes,
     /// because it was restored from a backup or a lagging replica was promoted.
     AcceptStore(accept_store::AcceptStoreArgs),
     /// Print a sign-in link for the web console. The link signs you in once and expires after 15 minutes.

@@ -1,4 +1,4 @@
-# Envoy, the controller, and the two slots of a service. docs/install.md has the commands.
+# Envoy, the controller, and the two slots of a service. docs/start/install.md has the commands.
 # `./deploy` and `./stop` record each slot's state in .env, so `docker compose up` keeps it.
 services:
   home: &slot

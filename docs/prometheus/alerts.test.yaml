@@ -262,7 +262,7 @@ tests:
           - exp_labels: { severity: page, service: shop, version: v2, health: failing }
             exp_annotations:
               summary: v2 of shop is failing
-              action: "`ombre status` shows its errors, and what can take over."
+              action: "`ombre status` shows its errors, and where its requests can go."
       - alertname: OmbreVersionDegraded
         eval_time: 6m
         exp_alerts:

@@ -1,4 +1,4 @@
-# Alerts for ombre; see docs/operations.md. Prometheus scrapes
+# Alerts for ombre; see docs/operating/controller.md. Prometheus scrapes
 # the controller's /metrics and, for OmbreDocumentRefused and OmbreEnvoyCutOff, each Envoy's
 # /stats/prometheus; the rules name no jobs, so any job names work.
 #
@@ -67,7 +67,7 @@ groups:
         labels: { severity: page }
         annotations:
           summary: "{{ $labels.version }} of {{ $labels.service }} is failing"
-          action: "`ombre status` shows its errors, and what can take over."
+          action: "`ombre status` shows its errors, and where its requests can go."
 
       - alert: OmbreVersionDegraded
         expr: ombre_version_degraded == 1

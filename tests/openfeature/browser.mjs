@@ -5,7 +5,7 @@ import { OpenFeature } from "@openfeature/web-sdk";
 
 const [baseUrl, token] = process.argv.slice(2);
 const headers = [["Authorization", `Bearer ${token}`]];
-const manual = readFileSync(new URL("../../docs/openfeature.md", import.meta.url), "utf8");
+const manual = readFileSync(new URL("../../docs/experiments/openfeature.md", import.meta.url), "utf8");
 const [, hook] = manual.match(/```js browser\n(.*?)```/s);
 new Function("OpenFeature", "baseUrl", "headers", hook)(OpenFeature, baseUrl, headers);
 

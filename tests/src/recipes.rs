@@ -1,4 +1,4 @@
-//! The recipes of `docs/recipes.md`, so that tests run what the page says.
+//! The recipes of `docs/routing/recipes.md`, so that tests run what the page says.
 
 use anyhow::{Context, Result};
 
@@ -6,7 +6,7 @@ use crate::binaries;
 
 /// The first code block in this language under a heading.
 pub(crate) fn block(heading: &str, language: &str) -> Result<String> {
-    let path = binaries::workspace().join("docs/recipes.md");
+    let path = binaries::workspace().join("docs/routing/recipes.md");
     let page = std::fs::read_to_string(path)?;
     let section = page.split_once(&format!("### {heading}\n"));
     let (_, section) = section.with_context(|| format!("no recipe `{heading}`"))?;

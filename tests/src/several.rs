@@ -13,7 +13,7 @@ use crate::process::Group;
 use crate::stack::Stack;
 
 /// What an operator copies into Envoy's configuration.
-const DOCS: &str = include_str!("../../docs/high-availability.md");
+const DOCS: &str = include_str!("../../docs/operating/high-availability.md");
 
 /// A server with the tables of ombre.
 ///

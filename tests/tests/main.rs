@@ -3,6 +3,7 @@
 //! `make test` builds it without the feature `full`, which leaves only the modules that it runs.
 
 mod compat;
+mod demo;
 mod manual;
 
 #[cfg(not(feature = "full"))]

@@ -1,5 +1,5 @@
 //! Everything that release 2df4c3a offered under another name: routes, JSON fields, events, metrics and recordings. Each
-//! alias is computed from its replacement, so no other module knows the old names. `docs/upgrading.md` lists them.
+//! alias is computed from its replacement, so no other module knows the old names. `docs/operating/older-versions.md` lists them.
 
 pub(super) mod answers;
 pub(super) mod decisions;

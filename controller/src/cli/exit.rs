@@ -1,4 +1,4 @@
-//! How a command can end. `docs/pipelines.md` has the codes of each command.
+//! How a command can end. `docs/releasing/pipelines.md` has the codes of each command.
 
 use std::process::ExitCode;
 

@@ -4,7 +4,11 @@ use ombre_controller::cli;
 
 use super::*;
 
-const PAGES: [&str; 2] = ["concepts.md", "troubleshooting.md"];
+const PAGES: [&str; 3] = [
+    "start/concepts.md",
+    "operating/troubleshooting.md",
+    "releasing/jobs.md",
+];
 const POLICY: &str = "apiVersion: ombre/v1
 services:
   - name: checkout

@@ -292,7 +292,10 @@ fn every_command_fails_in_json() {
 
 #[test]
 fn exit_codes_are_documented() {
-    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/pipelines.md");
+    let path = concat!(
+        env!("CARGO_MANIFEST_DIR"),
+        "/../docs/releasing/pipelines.md"
+    );
     let docs = fs::read_to_string(path).unwrap();
     let (_, table) = docs.split_once("## Exit codes").unwrap();
     let reference = include_str!("../../../docs/reference/cli.md");
@@ -356,7 +359,7 @@ fn promote_is_for_the_release_that_was_there() {
 
 #[test]
 fn glossary_for_users_is_short() {
-    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/concepts.md");
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/start/concepts.md");
     let text = std::fs::read_to_string(path).unwrap();
     let (_, glossary) = text.split_once("# Glossary").unwrap();
     let (glossary, _) = glossary.split_once("## Internal terms").unwrap();

@@ -20,7 +20,8 @@ fn cli_reference_is_current() {
     let shared = status.filter(|arg| arg.get_long().is_some_and(|it| SHARED.contains(&it)));
     let shared = Vec::from_iter(ombre.get_arguments().chain(shared));
     let mut page =
-        "[Pipelines](../pipelines.md) has the exit codes and the JSON output.\n".to_owned();
+        "[Pipelines](../releasing/pipelines.md) has the exit codes and the JSON output.\n"
+            .to_owned();
     page += &index();
     page += &format!(
         "\n## Shared options\n\nEvery command has `--output`. The sections below name the others that a command has.\n\n{}",

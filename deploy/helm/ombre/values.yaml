@@ -1,4 +1,4 @@
-# docs/helm.md explains these values. A choice under `tls` is required.
+# docs/kubernetes/helm.md explains these values. A choice under `tls` is required.
 
 # `make release` writes it.
 image:

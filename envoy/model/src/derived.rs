@@ -103,6 +103,17 @@ impl DerivedCluster<'_> {
             alternative,
         } = self;
         let Some(cluster) = model.clusters.get(*home) else {
+            if let Some((original, number)) = home.rsplit_once("_v")
+                && number.starts_with(|it: char| it.is_ascii_digit())
+                && model.clusters.contains_key(original)
+            {
+                return Err(FlagError::new(
+                    flag,
+                    format!(
+                        "`{home}` is not in your own configuration, and a version of `--api-version` cannot have slots: make it a service of its own, as in docs/routing/versions.md"
+                    ),
+                ));
+            }
             let known = Vec::from_iter(model.clusters.keys().copied()).join("`, `");
             return Err(FlagError::new(
                 flag,

@@ -1,4 +1,4 @@
-//! What each way of connecting Envoy to ombre supports. `docs/limits.md` shows this table.
+//! What each way of connecting Envoy to ombre supports. `docs/reference/limits.md` shows this table.
 
 /// One row of the table.
 #[derive(Clone, Copy, Debug)]
@@ -54,8 +54,8 @@ pub const FEATURES: &[Feature] = &[
     row("Color source `tag`", ["after `ombre init`", "after `ombre init`", YES, NO, "clients can set it", "clients can set it"], ""),
     row("`claim` conditions", [YES, YES, YES, NO, "not tested", "not tested"], "with a filter that copies them"),
     row("Retries, WebSocket, `CONNECT`, trusted proxies", [YES, YES, YES, NO, YES, YES], ""),
-    row("[Local breaker](rescue.md)", [YES, YES, YES, YES, YES, YES], "not on Envoy 1.38"),
-    row("[Rescue](rescue.md)", ["with `bind`", NO, NO, YES, NO, NO], "not on Envoy 1.38"),
+    row("[Local breaker](../releasing/rescue.md)", [YES, YES, YES, YES, YES, YES], "not on Envoy 1.38"),
+    row("[Rescue](../releasing/rescue.md)", ["with `bind`", NO, NO, YES, NO, NO], "not on Envoy 1.38"),
     row("Shadow steps", ["with a mirror policy", "with a mirror policy", "with a mirror policy", YES, NO, NO], ""),
     row("Statistics, for `on_no_hosts` and shadows", ["with `--statistics`", "with `--statistics`", "if configured", YES, ENDPOINTS, ENDPOINTS], "required on Envoy 1.38"),
     row("Critical routes judged by statistics", [NO, NO, "with extra routes", YES, NO, NO], "without `routes_by_cluster_only`"),
@@ -87,7 +87,10 @@ mod tests {
 
     #[test]
     fn reference_page_has_the_table() {
-        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/limits.md");
+        let path = concat!(
+            env!("CARGO_MANIFEST_DIR"),
+            "/../../docs/reference/limits.md"
+        );
         let written = fs::read_to_string(path).unwrap();
         let (before, rest) = written.split_once(START).unwrap();
         let (_, after) = rest.split_once(END).unwrap();
@@ -97,7 +100,7 @@ mod tests {
         }
         assert!(
             written == page,
-            "docs/limits.md is outdated: run this test with OMBRE_BLESS=1"
+            "docs/reference/limits.md is outdated: run this test with OMBRE_BLESS=1"
         );
     }
 }

@@ -89,7 +89,7 @@ fn limits_page_lists_every_pair_that_conflicts() {
             found.push(format!("| {} and {} | {result}", one.0, other.0));
         }
     }
-    let page = include_str!("../../../docs/limits.md").to_lowercase();
+    let page = include_str!("../../../docs/reference/limits.md").to_lowercase();
     let (_, section) = page.split_once("| features | result |").unwrap();
     let rows = Vec::from_iter(section.lines().skip(2).take_while(|it| !it.is_empty()));
     for pair in &found {

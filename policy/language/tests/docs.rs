@@ -15,17 +15,20 @@ use ombre_release::settings::Settings;
 use serde_json::Value;
 
 const PAGE: &str = concat!(
-    include_str!("../../../docs/policy.md"),
-    include_str!("../../../docs/audiences.md"),
-    include_str!("../../../docs/experiments.md"),
-    include_str!("../../../docs/outcomes.md"),
-    include_str!("../../../docs/rescue.md"),
-    include_str!("../../../docs/pipelines.md"),
-    include_str!("../../../docs/analysis.md"),
-    include_str!("../../../docs/rollouts.md"),
-    include_str!("../../../docs/xds.md"),
-    include_str!("../../../docs/sync-log.md"),
-    include_str!("../../../docs/older-setups.md")
+    include_str!("../../../docs/reference/policy.md"),
+    include_str!("../../../docs/routing/audiences.md"),
+    include_str!("../../../docs/experiments/results.md"),
+    include_str!("../../../docs/reference/outcomes.md"),
+    include_str!("../../../docs/releasing/rescue.md"),
+    include_str!("../../../docs/releasing/pipelines.md"),
+    include_str!("../../../docs/reference/analysis.md"),
+    include_str!("../../../docs/releasing/rollouts.md"),
+    include_str!("../../../docs/releasing/approvals.md"),
+    include_str!("../../../docs/releasing/safeguards.md"),
+    include_str!("../../../docs/releasing/small-canary.md"),
+    include_str!("../../../docs/envoy/xds.md"),
+    include_str!("../../../docs/releasing/sync-log.md"),
+    include_str!("../../../docs/envoy/older-setups.md")
 );
 
 /// A fenced block: the words after the fence, and its text.
@@ -64,7 +67,7 @@ fn examples_load() {
 
 #[test]
 fn migrated_policies_load() {
-    let page = include_str!("../../../docs/migrating.md");
+    let page = include_str!("../../../docs/start/migrating.md");
     let fragments = page.split("```yaml service\n").skip(1);
     let fragments = fragments.filter_map(|rest| rest.split("```").next());
     let releases = fragments.map(|fragment| loaded(&service(fragment)).planned_releases().len());

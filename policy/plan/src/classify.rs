@@ -1,5 +1,5 @@
 //! Decides a request, in this order: route, audiences, color, requested version, experiments and rollout, choice,
-//! health. `docs/policy.md`, "What happens to a request", describes the same steps.
+//! health. `docs/reference/policy.md`, "What happens to a request", describes the same steps.
 
 mod admission;
 mod chain;

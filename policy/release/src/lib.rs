@@ -1,5 +1,5 @@
 //! How a release is judged and moved. Samples and the time come in, decisions go out; the controller
-//! collects, stores and publishes. `docs/rollouts.md` explains the phases.
+//! collects, stores and publishes. `docs/reference/phases.md` explains the phases.
 //! Pure: no clock, socket, file or log.
 //!
 //! A tick passes through the stages `observe` (which runs the detectors in `detect`), `diagnose`, `trial`, `decide` and

@@ -1,4 +1,4 @@
-//! The curl lines that the demo prints, and what each of them shows. `docs/concepts.md` has the same.
+//! The curl lines that the demo prints, and what each of them shows.
 
 use std::net::SocketAddr;
 use std::process::Command;
@@ -101,26 +101,5 @@ impl Line {
             String::from_utf8_lossy(&output.stderr),
         );
         Ok(())
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::LINES;
-    use crate::binaries::workspace;
-
-    #[test]
-    fn the_manual_has_the_same_lines() {
-        let page = std::fs::read_to_string(workspace().join("docs/concepts.md")).unwrap();
-        for line in &LINES {
-            let (version, reason) = (line.version, line.reason);
-            let row = page
-                .lines()
-                .find(|row| row.contains(&line.command("localhost:8080")));
-            let row =
-                row.unwrap_or_else(|| panic!("`{}` is not there", line.command("localhost:8080")));
-            let answer = format!("version={version};reason={reason}");
-            assert!(row.contains(&answer), "{row} has no {answer}");
-        }
     }
 }

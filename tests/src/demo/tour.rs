@@ -32,6 +32,8 @@ curl -sSf ADDRESS -H 'content-type: application/json' -d "{\"deploy\": {\"slot\"
 "#;
 /// The output of all jobs.
 const LOG: &str = "releases.log";
+/// The page's port if it is free. The README names it.
+const PREFERRED_PORT: u16 = 8081;
 
 /// The running page.
 pub(super) struct Tour {
@@ -71,7 +73,9 @@ enum Button {
 impl Tour {
     /// Writes the deploy script and serves the page, which links to the console and sends requests to this Envoy.
     pub(super) async fn start(dir: &Path, console: SocketAddr, envoy: SocketAddr) -> Result<Self> {
-        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
+        let addresses =
+            [PREFERRED_PORT, 0].map(|port| SocketAddr::from((Ipv4Addr::LOCALHOST, port)));
+        let listener = TcpListener::bind(addresses.as_slice()).await?;
         let address = listener.local_addr()?;
         let script = dir.join("deploy");
         fs::write(&script, DEPLOY.replace("ADDRESS", &address.to_string()))?;

@@ -18,7 +18,7 @@ use tempfile::TempDir;
 
 use super::fixtures::{DUMP, output};
 
-/// Where the Envoys of 2df4c3a poll. `docs/upgrading.md` has them replace it with the socket.
+/// Where the Envoys of 2df4c3a poll. `docs/operating/older-versions.md` has them replace it with the socket.
 const API: &str = "socket_address: { address: 127.0.0.1, port_value: 8600 }";
 
 /// The filter in a release's configurations.

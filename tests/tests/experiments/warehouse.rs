@@ -1,4 +1,4 @@
-//! The access log and the query of `docs/events.md` give the groups that users got.
+//! The access log and the query of `docs/experiments/events.md` give the groups that users got.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -48,7 +48,7 @@ mod wasm {
 
     #[tokio::test]
     async fn access_log_gives_first_exposures() -> Result<()> {
-        let docs = fs::read_to_string(binaries::workspace().join("docs/events.md"))?;
+        let docs = fs::read_to_string(binaries::workspace().join("docs/experiments/events.md"))?;
         let (_, section) = docs
             .split_once("## With a warehouse")
             .context("no section")?;

@@ -141,7 +141,7 @@ fn load(method: &'static str, path: &str, connections: usize) -> Result<Load> {
 
 /// Runs the manual's commands, with a shorter deadline.
 async fn follow_the_manual(host: &mut Host) -> Result<()> {
-    let page = fs::read_to_string(binaries::workspace().join("docs/install.md"))?;
+    let page = fs::read_to_string(binaries::workspace().join("docs/start/install.md"))?;
     let block = page
         .split("```")
         .find(|block| block.contains("docker compose up"));

@@ -10,16 +10,7 @@ use ombre_tests::process::{Group, Process};
 use ombre_tests::{binaries, http};
 use rustix::process::{Pid, Signal, kill_process};
 
-fn demo(dir: &tempfile::TempDir) -> Result<Command> {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_ombre-demo"));
-    command
-        .arg("--dir")
-        .arg(dir.path())
-        .env("ENVOY_PATH", binaries::envoy()?)
-        .env("OMBRE_BIN", binaries::ombre()?)
-        .env("OMBRE_WASM", binaries::wasm()?);
-    Ok(command)
-}
+use crate::demo::{demo, printed_address};
 
 #[test]
 fn printed_curl_lines_show_what_they_claim() -> Result<()> {
@@ -155,15 +146,6 @@ async fn tour(steps: &[(&str, &str)]) -> Result<String> {
     // Only SIGTERM lets the demo stop its own processes.
     demo.terminate(SOON).await?;
     result
-}
-
-async fn printed_address(demo: &Process, label: &str) -> Result<String> {
-    eventually(3 * SOON, "the demo prints its addresses", async || {
-        let log = demo.log();
-        let address = log.lines().find_map(|line| line.strip_prefix(label));
-        Ok(address.context("it has not started")?.trim().to_owned())
-    })
-    .await
 }
 
 mod long {

@@ -151,7 +151,7 @@ async fn other_namespace_takes_nothing(shop: &Shop) -> Result<()> {
 }
 
 async fn example_is_accepted(shop: &Shop) -> Result<()> {
-    let page = fs::read_to_string(binaries::workspace().join("docs/older-setups.md"))?;
+    let page = fs::read_to_string(binaries::workspace().join("docs/envoy/older-setups.md"))?;
     let mut blocks = page.split("```").filter_map(|it| it.strip_prefix("yaml"));
     let example = blocks
         .find(|it| it.contains("kind: Release"))

@@ -4,10 +4,12 @@
 use anyhow::{Context, Result, ensure};
 use ombre_tests::binaries::workspace;
 use ombre_tests::poll::eventually;
+use ombre_tests::process::{Group, Process};
 use ombre_tests::release::LONG;
 
 use super::terminal::Terminal;
 use super::transcript::{Block, Example, blocks, matches};
+use crate::demo::{demo, printed_address};
 use Step::{Await, Page, Paste, Shell};
 
 enum Step {
@@ -32,78 +34,89 @@ const QUERIES: [&str; 7] = [
     "ombre why",
 ];
 
-const SERVICE: Step = Page("first-canary.md#Start a service");
-const OMBRE: Step = Page("first-canary.md#Add ombre");
+const SERVICE: Step = Page("start/first-canary.md#Start a service");
+const OMBRE: Step = Page("start/first-canary.md#Add ombre");
 
 const FIRST_CANARY: &[Step] = &[
-    Page("first-canary.md"),
-    Page("envoy.md#Add a second service"),
-    Page("envoy.md#Remove ombre"),
+    Page("start/first-canary.md"),
+    Page("envoy/configuration.md#Add a second service"),
+    Page("envoy/configuration.md#Remove ombre"),
 ];
 
-const FIRST_EXPERIMENT: &[Step] = &[Page("first-experiment.md")];
+const FIRST_EXPERIMENT: &[Step] = &[Page("start/first-experiment.md")];
 
 const INCIDENT: &[Step] = &[
     SERVICE,
-    Page("../README.md#Install"),
+    Page("../README.md#Add it to your Envoy"),
     Await("curl -si 127.0.0.1:8080 | grep version=home"),
     Shell("ombre release checkout --stable home --build r1\npython3 users.py > traffic.txt &"),
     Page("../README.md#Release a build"),
-    Page("troubleshooting.md#See what happened"),
+    Page("operating/troubleshooting.md#See what happened"),
+    Page("releasing/rollbacks.md"),
     Shell(
         "OMBRE_SLOT=$(ombre release checkout --idle --build r3 --force) OMBRE_BUILD=r3 ./deploy
 ombre release checkout --build r3",
     ),
-    Page("troubleshooting.md#Stop the damage"),
-    Page("troubleshooting.md#Clean up"),
+    Page("operating/troubleshooting.md#Stop the damage"),
+    Page("operating/troubleshooting.md#Clean up"),
 ];
 
 const TASKS: &[Step] = &[
     SERVICE,
     OMBRE,
-    Page("policy.md#Validation"),
-    Page("pipelines.md#Previewing an edit"),
-    Page("operations.md#Backup and restore"),
-    Page("audiences.md#Target an audience"),
-    Page("concepts.md#Who gets which version"),
-    Page("rollouts.md#Commands"),
+    Page("reference/policy.md#Validation"),
+    Page("releasing/pipelines.md#Previewing an edit"),
+    Page("operating/controller.md#Backup and restore"),
+    Page("routing/audiences.md#Target an audience"),
+    Page("start/concepts.md#Who gets which version"),
+    Page("releasing/rollouts.md#Commands"),
 ];
 
 const ROUTING: &[Step] = &[
     SERVICE,
     OMBRE,
-    Page("recipes.md#A second API version"),
-    Page("recipes.md#A color for testers"),
-    Page("recipes.md#An A/B test of two versions"),
-    Page("../README.md#How a request picks its version"),
+    Page("routing/recipes.md#A second API version"),
+    Page("routing/recipes.md#A color for testers"),
+    Page("routing/recipes.md#An A/B test of two versions"),
 ];
 
 const DEGRADING: &[Step] = &[
     SERVICE,
     OMBRE,
-    Page("recipes.md#A second API version"),
+    Page("routing/recipes.md#A second API version"),
     Shell(
         "sed -i 's/# degrade_to/degrade_to/' policy.yaml
 while sleep 0.25; do curl -s '127.0.0.1:8080/api/v2/cart?[1-5]' || true; done > /dev/null &",
     ),
     Await("ombre status | grep 'v2  *serving'"),
     Shell("kill %?v2.log"),
-    Page("../README.md#When v2 fails"),
+    Page("routing/versions.md#Failing over"),
+];
+
+const DEMO: &[Step] = &[
+    Page("../README.md#Route requests"),
+    Await("curl -si 127.0.0.1:8080/api/v2/cart | grep '^x-ombre.*version=v2'"),
+];
+
+const RELEASE_OF_V2: &[Step] = &[
+    SERVICE,
+    OMBRE,
+    Page("routing/versions.md#Releasing a build of v2"),
 ];
 
 /// The policy stays as `init` wrote it.
 const PIPELINE: &[Step] = &[
     SERVICE,
     OMBRE,
-    Page("pipelines.md#Releasing a build"),
-    Page("troubleshooting.md#Go back"),
+    Page("releasing/pipelines.md#Releasing a build"),
+    Page("operating/troubleshooting.md#Go back"),
 ];
 
 /// One build fails in the shadow, and the next on the critical route alone.
 const RECIPES: &[Step] = &[
     SERVICE,
-    Paste("analysis.md#The shadow", "mirror.yaml"),
-    Paste("analysis.md#Critical routes", "critical.yaml"),
+    Paste("releasing/safeguards.md#The shadow", "mirror.yaml"),
+    Paste("releasing/safeguards.md#Critical routes", "critical.yaml"),
     Shell(
         r#"
 sed -i 's/^class App.*/&\n    def do_POST(self): self.send_response(500 if build == "unpaid" else 200); self.end_headers()/' app.py
@@ -144,9 +157,12 @@ fn blocks_at(place: &str) -> Result<Vec<Block>> {
     Ok(blocks)
 }
 
-/// Takes the steps in a new terminal. ombre must print no warning.
 async fn follow(steps: &[Step]) -> Result<()> {
-    let mut terminal = Terminal::open().await?;
+    follow_in(Terminal::open().await?, steps).await
+}
+
+/// Takes the steps. ombre must print no warning.
+async fn follow_in(mut terminal: Terminal, steps: &[Step]) -> Result<()> {
     for step in steps {
         take(&mut terminal, step)
             .await
@@ -222,6 +238,8 @@ fn every_shown_output_is_compared() -> Result<()> {
         TASKS,
         ROUTING,
         DEGRADING,
+        DEMO,
+        RELEASE_OF_V2,
         PIPELINE,
     ]
     .into_iter()
@@ -275,12 +293,40 @@ async fn task_pages_show_what_commands_print() -> Result<()> {
 }
 
 #[tokio::test]
-async fn readme_routes_by_version_color_and_user() -> Result<()> {
+async fn readme_works_against_the_demo() -> Result<()> {
+    let dir = tempfile::tempdir()?;
+    let mut demo = Process::start(
+        "the demo",
+        demo(&dir)?,
+        &dir.path().join("demo.log"),
+        Group::Shared,
+    )?;
+    let result = async {
+        let mut curl = "curl".to_owned();
+        for (port, label) in [(8080, "traffic"), (8081, "demo page")] {
+            let address = printed_address(&demo, label).await?.replace("http://", "");
+            curl += &format!(
+                " --connect-to 127.0.0.1:{port}:{}",
+                address.replace(':', ":''")
+            );
+        }
+        let mut terminal = Terminal::open().await?;
+        // The quotes before the demo's own ports keep the terminal from replacing them.
+        terminal.script(&format!("alias curl='{curl}'")).await?;
+        follow_in(terminal, DEMO).await
+    }
+    .await;
+    demo.terminate(LONG).await?;
+    result.with_context(|| demo.log())
+}
+
+#[tokio::test]
+async fn recipes_route_by_version_color_and_user() -> Result<()> {
     follow(ROUTING).await
 }
 
 #[tokio::test]
-async fn readme_moves_the_users_of_a_crashed_v2() -> Result<()> {
+async fn crashed_v2_fails_over() -> Result<()> {
     follow(DEGRADING).await
 }
 
@@ -290,6 +336,11 @@ mod long {
     #[tokio::test]
     async fn pipeline_ships_a_build_with_the_policy_of_init() -> Result<()> {
         follow(PIPELINE).await
+    }
+
+    #[tokio::test]
+    async fn v2_is_released_as_a_service_of_its_own() -> Result<()> {
+        follow(RELEASE_OF_V2).await
     }
 
     #[tokio::test]

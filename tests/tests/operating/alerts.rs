@@ -162,7 +162,7 @@ fn metrics_reference(page: &Page) -> String {
     });
     let head = reference::head(&["Metric", "Type", "Labels", "Description"]);
     format!(
-        "The controller serves these at `/metrics`. [Operations](../operations.md) has the alerts, the dashboards and the filter's statistics in Envoy.\n\n{head}{}",
+        "The controller serves these at `/metrics`. [Operations](../operating/controller.md) has the alerts, the dashboards and the filter's statistics in Envoy.\n\n{head}{}",
         String::from_iter(rows)
     )
 }
@@ -208,7 +208,7 @@ fn alerts_are_tested_and_documented() -> Result<()> {
     // Tests that expect no alert are written in braces.
     let tested = of(&tests, "- alertname: ");
     ensure!(alerts == tested, "{alerts:?}\n{tested:?}");
-    let docs = binaries::workspace().join("docs/operations.md");
+    let docs = binaries::workspace().join("docs/operating/controller.md");
     let docs = fs::read_to_string(docs)?;
     let words = docs.split(|letter: char| !letter.is_ascii_alphanumeric());
     let named = words.filter(|word| word.starts_with("Ombre"));

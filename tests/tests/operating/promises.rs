@@ -1,4 +1,4 @@
-//! What `docs/failures.md` promises, as far as it needs more than a stopped process or a broken file.
+//! What `docs/operating/failures.md` promises, as far as it needs more than a stopped process or a broken file.
 
 mod descriptors;
 pub(crate) mod filter_crash;

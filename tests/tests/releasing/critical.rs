@@ -35,9 +35,9 @@ services:
       disable: [test]   # on a busy machine, a test of the route would decide first
 "#;
 
-/// The routes of `docs/older-setups.md` for users with their own configuration of Envoy.
+/// The routes of `docs/envoy/older-setups.md` for users with their own configuration of Envoy.
 fn counted_routes() -> Result<String> {
-    let page = std::fs::read_to_string(binaries::workspace().join("docs/older-setups.md"))?;
+    let page = std::fs::read_to_string(binaries::workspace().join("docs/envoy/older-setups.md"))?;
     let block = page.split_once("```yaml envoy\n");
     let block = block.and_then(|(_, rest)| rest.split_once("```"));
     let (block, _) = block.context("the page has no such block")?;

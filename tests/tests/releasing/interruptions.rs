@@ -1,5 +1,5 @@
 //! What happens to writes when a part dies, stops or is cut off at some moment of a fail-back: the rows of the table
-//! in `docs/sync-log.md`. Two Envoys get writes all the time. The upstreams count them: when the stable version has
+//! in `docs/releasing/sync-log.md`. Two Envoys get writes all the time. The upstreams count them: when the stable version has
 //! taken one, the candidate takes no more.
 
 use std::cell::RefCell;

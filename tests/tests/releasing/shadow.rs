@@ -10,7 +10,7 @@ use ombre_tests::stack::{Setup, Stack};
 use ombre_tests::upstream::{Faults, Upstream};
 
 const ROUTE: &str = "route: { cluster_header: x-ombre-cluster, timeout: 15s }";
-/// The mirror policy of `docs/analysis.md`. `installed` runs it behind a cluster specifier.
+/// The mirror policy of `docs/releasing/safeguards.md`. `installed` runs it behind a cluster specifier.
 const COPYING: &str = "route: { cluster_header: x-ombre-cluster, timeout: 15s, request_mirror_policies: [{ cluster_header: x-ombre-shadow, disable_shadow_host_suffix_append: true }] }";
 
 fn policy() -> String {

@@ -10,7 +10,7 @@ use ombre_tests::release::follows_weight;
 use ombre_tests::stack::{Setup, Stack};
 use serde_json::json;
 
-/// Files in this form are promised to load unchanged (`docs/upgrading.md`), so the text must stay as it is.
+/// Files in this form are promised to load unchanged (`docs/operating/upgrading.md`), so the text must stay as it is.
 const EXPERIMENT: &str = "# ab-strategy.yaml
 version: v1
 experiment: checkout-flow-v2

@@ -1,4 +1,4 @@
-//! The gray release protocol, example by example, on what `ombre init` writes. `docs/architecture.md` names its source.
+//! The gray release protocol, example by example, on what `ombre init` writes. `docs/development/architecture.md` names its source.
 
 use std::collections::BTreeMap;
 

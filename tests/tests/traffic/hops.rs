@@ -1,6 +1,6 @@
 //! Several Envoys with ombre, one behind the other: what a hop writes about its own service decides nothing at the next
 //! one, whatever the applications between them forward. What the client asks for may decide at each hop, and so may the
-//! color. `docs/recipes.md` describes them.
+//! color. `docs/routing/recipes.md` describes them.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;

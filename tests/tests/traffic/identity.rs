@@ -1,4 +1,4 @@
-//! The recipes of `docs/recipes.md` for users: who gets which version, visit after visit.
+//! The recipes of `docs/routing/recipes.md` for users: who gets which version, visit after visit.
 
 use anyhow::{Context, Result, ensure};
 use ombre_tests::client::{Answer, Ask};

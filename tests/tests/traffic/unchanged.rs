@@ -362,7 +362,7 @@ static_resources:
     )
 }
 
-/// What the upstream saw, without what differs from request to request and what `docs/policy.md` lists.
+/// What the upstream saw, without what differs from request to request and what `docs/reference/policy.md` lists.
 fn seen(echo: Echo, set_cookie: Option<&str>) -> (String, String, BTreeMap<String, String>) {
     let mut headers = echo.headers;
     // A minted unit follows the client's own cookies.

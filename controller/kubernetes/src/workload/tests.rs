@@ -303,7 +303,7 @@ fn spec_has_no_say_in_the_pods() {
 
 #[test]
 fn example_of_the_manual_is_accepted() {
-    let example = include_str!("../../../../docs/kubernetes.md")
+    let example = include_str!("../../../../docs/kubernetes/releases.md")
         .split("```yaml")
         .nth(1)
         .unwrap()

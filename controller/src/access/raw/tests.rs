@@ -132,7 +132,10 @@ fn mistakes_are_reported_with_place_and_fix() {
 
 #[test]
 fn documented_file_is_valid() {
-    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/access-control.md");
+    let path = concat!(
+        env!("CARGO_MANIFEST_DIR"),
+        "/../docs/operating/access-control.md"
+    );
     let text = std::fs::read_to_string(path).unwrap();
     let (_, yaml) = text.split_once("```yaml\n").unwrap();
     let (yaml, _) = yaml.split_once("```").unwrap();
@@ -141,7 +144,7 @@ fn documented_file_is_valid() {
 
 #[test]
 fn documented_oidc_is_valid_and_mistakes_are_not() {
-    let page = include_str!("../../../../docs/access-control.md");
+    let page = include_str!("../../../../docs/operating/access-control.md");
     let block = page
         .split("```")
         .find_map(|it| it.strip_prefix("yaml\noidc:"))
@@ -161,7 +164,7 @@ fn documented_oidc_is_valid_and_mistakes_are_not() {
 
 #[test]
 fn documented_workloads_are_valid_and_loose_rules_are_not() {
-    let page = include_str!("../../../../docs/access-control.md");
+    let page = include_str!("../../../../docs/operating/access-control.md");
     let block = page
         .split("```")
         .find_map(|it| it.strip_prefix("yaml\nprincipals:"))

@@ -64,7 +64,7 @@ fn request_of(name: &str, method: &str, path: &str, body: &Value) -> Request<Bod
 
 const INTRODUCTION: &str = "`GET /v1/openapi.json` describes the parameters and bodies of every route. \
     An error is a problem document (RFC 9457) with a `code` for programs, such as `no_policy` or `already_done`, and a `detail` for people. \
-    [Access control](../access-control.md) explains the roles, and how to require a token for `/metrics` and `/readyz`.\n\n";
+    [Access control](../operating/access-control.md) explains the roles, and how to require a token for `/metrics` and `/readyz`.\n\n";
 
 #[tokio::test]
 async fn every_route_is_open_to_the_documented_roles() {

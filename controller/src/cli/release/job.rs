@@ -86,7 +86,7 @@ fn check_options(pipeline: &Pipeline<'_>, status: &BuildsStatus) -> anyhow::Resu
     let ramps = !step.urgent && !step.undo && step.build != status.view.slots.stable.build;
     if ramps && needed > args.timeout() {
         output.warn(format_args!(
-            "this release may take {needed}, but the job times out after {}. Nothing then deploys the build further, and the next job may roll it back: raise `--timeout`, or see \"Long releases\" in docs/pipelines.md",
+            "this release may take {needed}, but the job times out after {}. Nothing then deploys the build further, and the next job may roll it back: raise `--timeout`, or see \"Long releases\" in docs/releasing/ci.md",
             args.timeout()
         ));
     }

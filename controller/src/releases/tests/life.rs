@@ -1,4 +1,4 @@
-//! `docs/first-canary.md`: three versions one after the other, and no user goes back to an older one.
+//! `docs/start/first-canary.md`: three versions one after the other, and no user goes back to an older one.
 
 use super::*;
 use crate::testing::policies::{USERS, clusters_of_users};

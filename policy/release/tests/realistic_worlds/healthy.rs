@@ -204,7 +204,7 @@ fn healthy_builds_are_promoted_with_a_deadline() {
     }
 }
 
-/// docs/performance.md has the command for more seeds.
+/// docs/reference/performance.md has the command for more seeds.
 mod long {
     use super::*;
 

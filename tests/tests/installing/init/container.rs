@@ -93,7 +93,7 @@ async fn compose_example_releases_a_build() -> Result<()> {
     }
     fs::write(dir.join(".env"), format!("OMBRE_UID={USER}\n"))?;
     std::os::unix::fs::symlink("/bin/echo", dir.join("docker"))?;
-    let page = fs::read_to_string(binaries::workspace().join("docs/install.md"))?;
+    let page = fs::read_to_string(binaries::workspace().join("docs/start/install.md"))?;
     let printed = |part: &str| {
         page.lines()
             .find(|it| it.starts_with("ombre ") && it.contains(part))

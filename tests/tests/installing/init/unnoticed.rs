@@ -15,7 +15,7 @@ use super::canary::start;
 use super::*;
 use crate::releasing::shipping::verdicts::replace;
 
-const MANUAL: &str = include_str!("../../../../docs/envoy.md");
+const MANUAL: &str = include_str!("../../../../docs/envoy/configuration.md");
 /// These differ between any two requests.
 const UNIQUE: [&str; 4] = [
     "date",

@@ -1,4 +1,4 @@
-//! The commands of `docs/first-workload.md`, under load. The harness runs the controller and the proxy in place of their pods.
+//! The commands of `docs/kubernetes/first-workload.md`, under load. The harness runs the controller and the proxy in place of their pods.
 
 use anyhow::{Context, Result, ensure};
 use ombre_tests::binaries;
@@ -54,7 +54,8 @@ async fn shell(platform: &Platform, script: &str) -> Result<String> {
 }
 
 pub(super) async fn tutorial_promotes_rolls_back_and_goes_back(mesh: &'static str) -> Result<()> {
-    let page = std::fs::read_to_string(binaries::workspace().join("docs/first-workload.md"))?;
+    let page =
+        std::fs::read_to_string(binaries::workspace().join("docs/kubernetes/first-workload.md"))?;
     let blocks = Vec::from_iter(page.split("```").filter_map(|it| it.strip_prefix("sh\n")));
     let [_push, start, setup, promote, fail, go_back] = blocks.as_slice().try_into()?;
     let (setup, adopt) = setup.split_at(setup.find("# 4.").context("no fourth step")?);

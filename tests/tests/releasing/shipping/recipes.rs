@@ -1,4 +1,4 @@
-//! The scripts of `docs/pipelines.md`, as a CI runs them.
+//! The scripts of `docs/releasing/ci.md`, as a CI runs them.
 
 use std::env;
 use std::fs;
@@ -12,7 +12,7 @@ use super::*;
 
 /// The shell scripts under a heading, with the names of the tests' service and slots.
 fn scripts(heading: &str) -> Result<Vec<String>> {
-    let page = fs::read_to_string(binaries::workspace().join("docs/pipelines.md"))?;
+    let page = fs::read_to_string(binaries::workspace().join("docs/releasing/ci.md"))?;
     let (_, rest) = page
         .split_once(&format!("# {heading}\n"))
         .context("no such heading")?;

@@ -35,7 +35,7 @@ fn filters() -> Result<String> {
         "rules": [{ "match": { "prefix": "/" }, "requires": { "allow_missing_or_failed": {} } }],
     }})];
     if std::env::var("OMBRE_TEST_FILTER").is_ok_and(|it| it == "module") {
-        let block = include_str!("../../../../docs/audiences.md")
+        let block = include_str!("../../../../docs/routing/audiences.md")
             .split("```yaml envoy\n")
             .nth(1);
         let block = block

@@ -1,4 +1,4 @@
-//! Checks the guarantees of `docs/guarantees.md` against what clients, upstreams and pipelines saw.
+//! Checks the guarantees of `docs/releasing/guarantees.md` against what clients, upstreams and pipelines saw.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! The rules of a verdict. A test compares them with the table in `docs/analysis.md`.
+//! The rules of a verdict. A test compares them with the table in `docs/reference/analysis.md`.
 
 use strum::{EnumMessage, IntoStaticStr, VariantArray};
 

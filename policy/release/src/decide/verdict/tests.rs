@@ -113,6 +113,9 @@ fn manual_has_the_table_of_rules() {
         "| --- |\n{}\n",
         String::from_iter(Rule::VARIANTS.iter().map(row))
     );
-    let manual = include_str!("../../../../../docs/analysis.md");
-    assert!(manual.contains(&table), "docs/analysis.md lacks:\n{table}");
+    let manual = include_str!("../../../../../docs/reference/analysis.md");
+    assert!(
+        manual.contains(&table),
+        "docs/reference/analysis.md lacks:\n{table}"
+    );
 }
