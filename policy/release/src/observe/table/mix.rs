@@ -42,9 +42,11 @@ impl Table {
                 .sum::<f64>()
         });
         let (mut changed, mut has_new, mut has_abandoned) = (0.0, false, false);
+        let mut shifted = 0.0;
         for (endpoint, entry) in endpoints() {
             let part = Sides::of(|side| entry.totals.requests[side] as f64 / all[side].max(1.0));
             let [own, usual] = Side::BOTH.map(|side| entry.count(side, finding.measure).ratio());
+            shifted += (part.candidate - part.stable).max(0.0);
             if self.is_added(endpoint, entry) {
                 has_new |= part.candidate >= COMMON;
             } else {
@@ -53,7 +55,11 @@ impl Table {
             }
         }
         let found = finding.candidate.ratio() - finding.reference.ratio();
-        all.stable > 0.0 && changed < LEAST_EFFECT * found && (has_new || !has_abandoned)
+        // A difference cannot exceed the fraction of the calls that has moved. The sample may show only half of that.
+        all.stable > 0.0
+            && shifted >= found / 2.0
+            && changed < LEAST_EFFECT * found
+            && (has_new || !has_abandoned)
     }
 
     /// Whether a finding about several endpoints is gone without new endpoints, static files and those that
