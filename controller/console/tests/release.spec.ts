@@ -40,6 +40,8 @@ test("after a stepwise rollback, every part of a screen agrees", async ({ demo, 
     sustained: { for: "3s", errors: 0.05, slow: 0.3 },
     evidence: { judge: "1s", short: "3s", window: "4s", enough: 20 },
     guards: { min_requests: 20 },
+    // The checks on users race with the trigger, whose counts are compared below.
+    disable: ["route", "errors"],
   };
   demo.editPolicy((text) => `${text}    degrade: ${JSON.stringify(degrade)}\n`);
   await signIn(page, demo.address(), "bob");
