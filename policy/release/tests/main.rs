@@ -2,9 +2,10 @@
 #![cfg(not(target_arch = "wasm32"))]
 
 mod fingerprint;
+mod healthy_days;
+mod moved_requests;
 mod random;
 mod realistic_worlds;
 mod release_simulation;
 mod release_worlds;
-mod standing_worlds;
 mod user_worlds;

@@ -22,6 +22,7 @@ pub(super) enum Client {
     User(u64),
     OfV2(u64),
     Monitor,
+    HealthCheck,
     /// Every build answers it with this status.
     Bot(u16),
 }
@@ -135,6 +136,12 @@ impl Clients {
     }
 
     fn api_request(&mut self, api: ApiTraffic, sent_ms: u64) -> Request {
+        if api
+            .silence
+            .is_some_and(|(from, to)| (from..to).contains(&(sent_ms / 1000)))
+        {
+            return Request::new(Client::HealthCheck, API_READ, sent_ms);
+        }
         let random = &mut self.api_random;
         let user = if random.chance(api.dominant) {
             0
@@ -170,6 +177,7 @@ impl Clients {
                 Client::OfV2(user) => ("x-user-id", format!("app-{user}")),
                 Client::Bot(_) => ("x-user-id", "bot".to_owned()),
                 Client::Monitor => ("user-agent", "curl/8.5.0".to_owned()),
+                Client::HealthCheck => ("user-agent", "kube-probe/1.30".to_owned()),
             },
         ];
         if let Client::User(user) = request.client

@@ -35,15 +35,17 @@ pub(super) enum Verdict {
 
 struct Check<'a> {
     scenario: &'a Scenario,
+    incident: &'a Trace,
     service: &'a Service,
     trace: &'a ServiceTrace,
 }
 
-pub(super) fn check(scenario: &Scenario, trace: &Trace) -> [(Guarantee, Verdict); 6] {
+pub(super) fn check(scenario: &Scenario, incident: &Trace) -> [(Guarantee, Verdict); 6] {
     Guarantee::ALL.map(|guarantee| {
-        let services = scenario.services.iter().zip(&trace.services);
+        let services = scenario.services.iter().zip(&incident.services);
         let checks = services.map(|(service, trace)| Check {
             scenario,
+            incident,
             service,
             trace,
         });
@@ -119,7 +121,7 @@ impl Check<'_> {
             let users = BTreeSet::from_iter(met.iter().map(|it| it.request.client)).len();
             let ends = met.first().zip(met.last());
             let span = ends.map_or(0, |(first, last)| {
-                last.request.sent_ms - first.request.sent_ms
+                last.request.sent_ms.abs_diff(first.request.sent_ms)
             });
             if run.deployments.contains(&(at, Slot::Home)) && users >= 8 && span >= 30_000 {
                 return self.broken(
@@ -290,9 +292,8 @@ impl Check<'_> {
         let mut cost = self.cost_of_overload(start);
         if cost > FAILOVER_BUDGET {
             // A small pool sheds some bursts by itself.
-            let plain = world::play(&self.scenario.plain(self.trace.seconds.len() as u64));
             cost -= Check {
-                trace: &plain.services[0],
+                trace: world::without_failover(self.scenario, self.incident),
                 ..*self
             }
             .cost_of_overload(start);

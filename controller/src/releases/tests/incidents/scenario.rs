@@ -21,6 +21,8 @@ pub(super) struct Scenario {
     pub(super) duration: u64,
     /// Leaves `degrade_to` out of the policy, for a comparison with a plain deployment.
     pub(super) without_failover: bool,
+    /// Adds the `score` trigger to it.
+    pub(super) has_score: bool,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -109,6 +111,8 @@ pub(super) struct ApiTraffic {
     pub(super) dominant: u64,
     /// From this second on, clients cancel a quarter of their requests, as in a type-ahead search.
     pub(super) cancels_from: Option<u64>,
+    /// Between these seconds, only a health check calls.
+    pub(super) silence: Option<(u64, u64)>,
 }
 
 /// A time in which the users' rate is multiplied.
@@ -186,6 +190,10 @@ pub(super) enum Symptom {
     AllButRoot,
     /// The paths of v2 get this status.
     Api(u16),
+    /// This percentage of the requests for those paths gets a 404.
+    NotFound(u8),
+    /// The dominant caller of v2 gets a 500.
+    BadCaller,
     /// One of ten hosts answers 500.
     BadHost,
     /// The first Envoy cannot connect to it.
@@ -262,6 +270,9 @@ impl Scenario {
                 .unwrap()
                 .remove("degrade_to");
         }
+        if self.has_score {
+            service["degrade"]["score"] = json!({ "qps": { "full": 20 } });
+        }
         if self.is_group {
             service["rollout"]["group"] = json!("store");
             service["degrade"] = json!({});
@@ -304,6 +315,7 @@ impl ApiTraffic {
             long_polls: 0,
             dominant: 0,
             cancels_from: None,
+            silence: None,
         }
     }
 }

@@ -80,8 +80,7 @@ fn compare_with_no_failover(scenario: &Scenario, trace: &Trace) -> Option<&'stat
     let shop = &trace.services[0];
     shop.exchanges(..).find(|it| it.is_moved())?;
     let duration = shop.seconds.len() as u64;
-    let plain = world::play(&scenario.plain(duration));
-    let [with, without] = [shop, &plain.services[0]]
+    let [with, without] = [shop, world::without_failover(scenario, trace)]
         .map(|it| it.exchanges(..duration).filter(|it| it.is_lost()).count());
     if with <= without {
         return Some("no more");

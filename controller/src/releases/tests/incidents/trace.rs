@@ -1,5 +1,6 @@
 //! What clients, upstreams and pipelines saw in one run.
 
+use std::cell::OnceCell;
 use std::fmt;
 use std::ops::RangeBounds;
 
@@ -21,6 +22,8 @@ pub(super) struct Trace {
     pub(super) revisions: Vec<u64>,
     /// What the status says of the versions at the end.
     pub(super) health: Vec<ServiceHealth>,
+    /// The first service in the same incident without `degrade_to`, once that has been played.
+    pub(super) plain: OnceCell<ServiceTrace>,
 }
 
 #[derive(Debug, Default, PartialEq)]

@@ -154,9 +154,11 @@ impl Upstreams {
                 Symptom::Dead => return Reply::Refused,
                 Symptom::CutOff if request.envoy == 0 => return Reply::Refused,
                 Symptom::Hangs => return Reply::Never,
+                Symptom::BadCaller if request.client == Client::OfV2(0) => code = 500,
                 Symptom::Slow(latency) => after = after.max(latency),
                 _ if self.random.fraction() >= self.loss(symptom, request.path) => {}
                 Symptom::Checkout(status) | Symptom::Api(status) => code = status,
+                Symptom::NotFound(_) => code = 404,
                 _ => code = 500,
             }
         }
@@ -206,7 +208,8 @@ impl Upstreams {
     fn loss(&self, symptom: Symptom, path: &str) -> f64 {
         match symptom {
             Symptom::Dead => 1.0,
-            Symptom::CutOff => 0.0,
+            Symptom::NotFound(percent) if path.starts_with("/api/") => f64::from(percent) / 100.0,
+            Symptom::CutOff | Symptom::BadCaller | Symptom::NotFound(_) => 0.0,
             Symptom::BadHost => 0.1,
             Symptom::Api(_) => path.starts_with("/api/").into(),
             Symptom::Hangs | Symptom::Slow(_) => self.outlasts_clients(symptom).into(),

@@ -80,6 +80,14 @@ pub(super) async fn play(scenario: &Scenario) -> Trace {
     world.into_trace()
 }
 
+/// The first service in the same incident without `degrade_to`.
+pub(super) fn without_failover<'t>(scenario: &Scenario, trace: &'t Trace) -> &'t ServiceTrace {
+    let duration = trace.services[0].seconds.len() as u64;
+    trace
+        .plain
+        .get_or_init(|| play(&scenario.plain(duration)).services.swap_remove(0))
+}
+
 impl<'s> World<'s> {
     async fn new(scenario: &'s Scenario) -> Self {
         let (controller, inbox) = (Fixture::with(&scenario.policy()).await, Arc::default());
@@ -307,6 +315,11 @@ impl<'s> World<'s> {
 
     fn fetch_documents(&mut self) {
         let (publisher, plan) = (&self.controller.engine.publisher, &mut self.plan);
+        // A controller that was restored from a backup learns from their polls that the Envoys are ahead.
+        if !publisher.knows_less() {
+            publisher.publish_above(Kind::Policy, plan.policy_revision(), ageless());
+            publisher.publish_above(Kind::Decisions, plan.decisions_revision(), ageless());
+        }
         let active = publisher.status().active.unwrap();
         if (plan.policy_revision(), plan.decisions_revision())
             == (active.revision, active.decisions_revision)

@@ -143,7 +143,7 @@ fn version_recovers_while_only_a_part_is_moved() {
 
 #[test]
 fn move_to_a_home_without_the_paths_is_reverted() {
-    for symptom in [Dead, Errors(10)] {
+    for symptom in [Dead, Errors(10), Slow(900)] {
         let faults = [
             Fault::new(R1, Api(404), 0),
             Fault::new(V2, symptom, ONSET).lasting(150),
@@ -163,6 +163,18 @@ fn move_to_a_home_without_the_paths_is_reverted() {
             "the restart is no recovery"
         );
     }
+}
+
+#[test]
+fn home_without_traffic_gets_a_few_clients_first() {
+    let trace = expect(
+        &standing(0.0, ApiTraffic::at(40.0), &[DEAD_V2], ONSET + 7),
+        &[],
+        0,
+    );
+    let mut seconds = (ONSET..ONSET + 7).map(|at| moved(&trace, at..=at));
+    assert!(seconds.find(|it| *it > 0) < Some(20));
+    assert_eq!(lost_for_v2(&trace, ONSET + 5..), 0);
 }
 
 #[test]

@@ -9,7 +9,7 @@ use ombre_plan::outcomes::{Ending, Fingerprint, FlowName, Latency, SampledReques
 use ombre_release::duration::Moment;
 use ombre_release::health::{Notice, Oversight, ServiceHealth, VersionRecord};
 
-use super::world::POLICY;
+use crate::moved_requests::POLICY;
 use crate::random::Random;
 
 const DAY: u64 = 86_400;
