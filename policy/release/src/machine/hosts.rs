@@ -12,7 +12,7 @@ use super::reach::{Contact, HostStatus, Routing};
 use super::record::Unready;
 use super::rules::{MovePolicy, Ramp};
 use super::state::Release;
-use crate::duration::Millis;
+use crate::duration::{Millis, Moment};
 use crate::triggers::Trigger;
 
 /// A new cluster has no healthy host until its first health check ends. A share is withdrawn only if that lasts.
@@ -23,6 +23,15 @@ const STARTUP: Millis = Millis::from_secs(30);
 const REFRESH: Millis = Millis::from_secs(5);
 
 impl Release {
+    /// Whether its candidate has been unreachable for longer than it may take to start.
+    pub(crate) fn has_failed_to_start(&self, now: Moment) -> bool {
+        self.reach.contact != Contact::Reached
+            && self
+                .record
+                .unready
+                .is_some_and(|it| now.since(it.since) >= STARTUP)
+    }
+
     /// The share with which a candidate that was never up is tried again after its fail-back. `None` if it recovers
     /// like any other.
     #[must_use]

@@ -6,6 +6,7 @@ use super::Observations;
 use crate::availability::Run;
 use crate::duration::{Millis, Moment};
 use crate::finding::{Check, Count, Finding, Level, Measure};
+use crate::machine::Retry;
 use crate::tick::Side;
 use crate::triggers::relative::Comparison;
 use crate::view::ReleaseView;
@@ -171,6 +172,9 @@ pub(crate) fn stranded_on_candidate(
                 .fired(Comparison::Worse),
         );
     }
+    if let Some(finding) = failed_start(view, observed, now) {
+        return Some(finding);
+    }
     let outage = lasting(view, observed, Side::Candidate, now)?;
     let lost = observed
         .availability
@@ -181,6 +185,24 @@ pub(crate) fn stranded_on_candidate(
             .counting(lost.candidate, lost.stable)
             .fired(Comparison::Worse),
     )
+}
+
+/// The newest failures of a candidate that has never come up. Pins can leave it too few requests for any other rule.
+fn failed_start(view: ReleaseView<'_>, observed: &Observations, now: Moment) -> Option<Finding> {
+    let recent = observed.availability.after(now.before(HEALTH_WINDOW));
+    let lost = recent.candidate.lost();
+    // An automatic retry needs a trigger that has blamed the hosts.
+    let is_found = view.spec.rules.retry == Retry::Manual
+        && view.spec.settings.outage.is_some()
+        && view.release.has_failed_to_start(now.before(HEALTH_WINDOW))
+        && lost.hits > 0
+        && lost.hits == lost.trials
+        && is_stable_healthy(observed, now);
+    is_found.then(|| {
+        Finding::new(Check::Outage, Level::FailBack, Measure::Failed)
+            .counting(lost, recent.stable.lost())
+            .fired(Comparison::Worse)
+    })
 }
 
 /// Whether significantly more than half of the requests are hits.

@@ -103,11 +103,12 @@ fn bot_that_hangs_at_home_is_not_cured_there() {
     expect(&scenario, &[0], 650);
 }
 
+/// Open pages stay on home, so the build gets a request only every few seconds.
 #[test]
 fn dead_build_loses_its_few_users_after_a_restart() {
     let traffic = Traffic {
         rate: 5.0,
-        open_pages: 100,
+        open_pages: 150,
         patience: 3,
         has_monitor: true,
         ..TRAFFIC
