@@ -15,23 +15,27 @@ mod cancellations;
 mod counts;
 mod episode;
 mod fault;
+mod first_move;
 mod monitor;
 mod moves;
 mod record;
+mod recovery;
 mod service;
 mod stable_users;
+mod stage;
 mod throttle;
 mod tries;
 mod window;
 
 use crate::finding::Count;
-pub use episode::{Episode, Stage};
+pub use episode::Episode;
 pub(crate) use fault::is_far_above;
 pub use fault::{Cause, Fault};
 pub use monitor::{Figures, Monitor};
 pub use moves::Setback;
 pub use record::{Notice, Period, VersionRecord};
 pub use service::{HealthSpec, Oversight, ServiceHealth, VersionSpec};
+pub use stage::Stage;
 
 /// How a version is doing, by its recent requests.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]

@@ -14,37 +14,23 @@ use ombre_plan::monitoring::Kept;
 use ombre_plan::share::Share;
 use serde::{Deserialize, Serialize};
 
-use super::Health;
-use super::background::Symptom;
 use super::fault::{Cause, Fault};
+use super::first_move;
 use super::monitor::RESTART;
 use super::moves::{Pair, Setback};
+use super::recovery::{self, Pace};
 use super::stable_users::Baseline;
+use super::stage::Stage;
 use super::throttle::{Load, State, Throttle, rest_of};
-use super::tries::{HANG_TIMEOUT, MIN_ANSWERS, Progress, ROUND_TRIP, Reach, Try};
+use super::tries::{HANG_TIMEOUT, MIN_ANSWERS, Progress, Reach, Try};
 use crate::duration::{Millis, Moment};
 
-/// The shares of the clients that stay while the first ones are moved.
-const STAYING: [Share; 2] = [Share::whole_percent(80), Share::whole_percent(50)];
-/// The steps of the return.
-const RETURNED: [Share; 3] = [
-    Share::whole_percent(25),
-    Share::whole_percent(50),
-    Share::FULL,
-];
-/// A version that has all its clients back is watched for the time of this many steps.
-const WATCHED_STEPS: u64 = 3;
-/// The first moved requests of a partial fault are watched for this long, or until there are enough.
-const WATCHED: Millis = Millis::from_secs(4);
-const ENOUGH_MOVED: u64 = 20;
 /// The stable version's other requests are counted over this time.
 const LOAD_WINDOW: Millis = Millis::from_secs(10);
 /// After this time without a move, the stable version's failures are its own, and no longer a blip or a draining queue.
 const CATCH_UP: Millis = Millis::from_secs(45);
 /// Strain delays a step for at most this long, because steady errors of the stable version look the same.
 const MAX_STRAIN: Millis = Millis::from_secs(60);
-/// The evidence that ends a return, in nats. A mistake costs only another wait.
-const RELAPSE: f64 = 4.5;
 /// The first and the longest wait before a move that was taken back is made again.
 const REVERTED: [Millis; 2] = [Millis::from_secs(60), Millis::from_secs(1800)];
 /// An outage that no try has ended by then is no restart, even if no request has come to try it with.
@@ -80,52 +66,15 @@ pub struct Episode {
     recovered_at: Moment,
 }
 
-/// Where the requests of a failing version are.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-#[non_exhaustive]
-pub enum Stage {
-    /// The stable version gets some clients: the first few, or as many as it has room for. This share stays.
-    Moving(Share),
-    /// The stable version has them all.
-    Degraded,
-    /// A few requests try the version.
-    Trying {
-        /// The share of the clients that may send them.
-        clients: Share,
-        /// The answers so far. Each renews the quota.
-        answers: u32,
-        /// Whether writes take part, because no read has come.
-        has_writes: bool,
-    },
-    /// This share of the clients is back.
-    Returning(Share),
-    /// The move was taken back, and the version has them all.
-    Reverted(Setback),
-}
-
-/// How fast an episode goes.
-struct Pace {
-    /// The first and the longest wait before a try.
-    waits: [Millis; 2],
-    /// The time at each step of the return.
-    step: Millis,
-}
-
 impl Episode {
     /// Begins to move the requests, if the version has a fault that the stable one does not share. `relapses` is the number
     /// of its recent episodes.
     pub(super) fn begin(pair: Pair<'_>, relapses: u32, now: Moment) -> Option<Self> {
         let fault = pair.own.fault.filter(|it| !pair.is_shared(it, now))?;
-        // Even the wrong API does little harm in an outage, whereas it would multiply a partial fault.
-        let is_safe = fault.cause == Cause::Outage && pair.stable.health() == Health::Serving;
         Some(Self {
             fault,
             began: now,
-            stage: match is_safe {
-                true => Stage::Degraded,
-                false => Stage::Moving(STAYING[0]),
-            },
+            stage: first_move::first_stage(fault.cause, pair.stable.health()),
             since: now,
             moved_at: now,
             tried_at: now,
@@ -212,23 +161,13 @@ impl Episode {
     #[must_use]
     pub fn kept(&self) -> Option<Kept> {
         // Each try asks other clients, so that one bad client cannot fail them all.
-        let of_clients = |clients| Kept::of_clients(clients, self.tried_at.unix_millis() as u32);
-        match self.stage {
-            Stage::Returning(Share::FULL) | Stage::Reverted(_) => None,
-            Stage::Degraded => Some(Kept::default()),
-            Stage::Moving(clients) | Stage::Returning(clients) => Some(of_clients(clients)),
-            Stage::Trying {
-                clients,
-                answers,
-                has_writes,
-            } => Some(of_clients(clients).with_quota(answers, has_writes)),
-        }
+        self.stage.kept(self.tried_at.unix_millis() as u32)
     }
 
     /// When the version is tried again, while it waits for that.
     #[must_use]
     pub fn next_try(&self) -> Option<Moment> {
-        let wait = doubled(self.pace().waits, self.tries);
+        let wait = Pace::of(self.fault.cause).wait(self.tries);
         (self.stage == Stage::Degraded).then(|| self.since.after(wait))
     }
 
@@ -281,7 +220,7 @@ impl Episode {
     }
 
     fn throttled(self, throttle: Throttle, pair: Pair<'_>, now: Moment) -> Self {
-        let calm = doubled(self.pace().waits, self.tries).min(OVERDUE);
+        let calm = Pace::of(self.fault.cause).wait(self.tries).min(OVERDUE);
         let answers = pair
             .own
             .users
@@ -298,19 +237,24 @@ impl Episode {
         if matches!(throttle.state, State::Stopped(_)) {
             return self.resuming(throttle, pair, now);
         }
-        let moved = pair.moved.since(self.since);
-        let may_hang = moved.arrived() > 0
-            && moved.ended() == 0
-            && now.since(self.since) < HANG_TIMEOUT.saturating_mul(2);
-        let room = self.baseline.room(self.throttle, pair);
-        let is_strained = now.since(self.since) < MAX_STRAIN
-            && self.baseline.is_strained(pair, room, self.moved_at, now);
         match throttle.raised(load(pair, now), now) {
-            raised if raised != self.throttle && !may_hang && !is_strained => {
+            raised if raised != self.throttle && self.may_rise(pair, now) => {
                 self.following(raised, now)
             }
             _ => self,
         }
+    }
+
+    fn may_rise(&self, pair: Pair<'_>, now: Moment) -> bool {
+        let (moved, held) = (pair.moved.since(self.since), now.since(self.since));
+        let may_hang =
+            moved.arrived() > 0 && moved.ended() == 0 && held < HANG_TIMEOUT.saturating_mul(2);
+        let room = self.baseline.room(self.throttle, pair);
+        let is_strained =
+            held < MAX_STRAIN && self.baseline.is_strained(pair, room, self.moved_at, now);
+        // Another overload would lose requests only to speed others up.
+        let is_not_worth_it = self.is_stable_full() && pair.own.slowdown().is_some();
+        !(may_hang || is_strained || is_not_worth_it)
     }
 
     /// Moves again once the stable version has caught up. After a refusal, it may have got another build meanwhile.
@@ -321,8 +265,10 @@ impl Episode {
         let baseline = match throttle.setback {
             Setback::StableHarmed(_) => self.baseline.settled(pair, throttle.changed, now),
             Setback::Refused(_) | Setback::Slow(_) => {
-                let is_due = pair.own.fault.is_some()
-                    && waited >= doubled(REVERTED, self.reverts.saturating_sub(1));
+                let wait = REVERTED[0]
+                    .doubled(self.reverts.saturating_sub(1) as usize)
+                    .min(REVERTED[1]);
+                let is_due = pair.own.fault.is_some() && waited >= wait;
                 is_due.then(|| Baseline::measure(pair.stable, now))
             }
         };
@@ -361,21 +307,8 @@ impl Episode {
 
     fn moving(self, staying: Share, pair: Pair<'_>, now: Moment) -> Self {
         let (moved, waited) = (pair.moved.since(self.moved_at), now.since(self.since));
-        let ended = moved.ended();
-        let is_checked = match self.fault.cause {
-            Cause::Outage => ended > 0 || waited >= ROUND_TRIP,
-            _ => ended >= ENOUGH_MOVED || ended >= MIN_ANSWERS && waited >= WATCHED,
-        };
-        if is_checked {
-            return self.enter(Stage::Degraded, now);
-        }
-        // Requests that hang there show only at their timeout.
-        let is_pending = moved.arrived() > ended && waited < HANG_TIMEOUT.saturating_mul(2);
-        if waited < ROUND_TRIP || is_pending || ended > 0 && waited < WATCHED {
-            return self;
-        }
-        let fewer = STAYING.into_iter().find(|share| *share < staying);
-        self.enter(fewer.map_or(Stage::Degraded, Stage::Moving), now)
+        first_move::next_stage(self.fault.cause, staying, moved, waited)
+            .map_or(self, |stage| self.enter(stage, now))
     }
 
     fn trying(self, reach: Reach, ended: u32, pair: Pair<'_>, now: Moment) -> Self {
@@ -399,35 +332,18 @@ impl Episode {
         }
     }
 
-    /// Returns at least the clients that the version already has.
     fn begin_return(self, clients: Share, now: Moment) -> Self {
-        let first = RETURNED.into_iter().find(|step| *step >= clients);
-        self.enter(Stage::Returning(first.unwrap_or(Share::FULL)), now)
+        self.enter(Stage::Returning(recovery::first_step(clients)), now)
     }
 
     fn returning(self, clients: Share, pair: Pair<'_>, now: Moment) -> Option<Self> {
-        let span = pair
-            .own
-            .users
-            .since(self.judged_since().unwrap_or(self.began));
-        let is_back = |symptom: Symptom| {
-            let bar = pair.own.background.bar(symptom, pair.limits);
-            symptom.of(&span.counts()).hits >= 2 && span.exceeds(|it| symptom.of(it), bar, RELAPSE)
-        };
-        // A version that has just started is slow for a while, so slowness counts only if it was the fault.
-        if pair.own.fault.is_some() || is_back(Symptom::Errors) || is_back(self.fault.symptom()) {
+        if recovery::has_relapsed(&self.fault, pair, self.judged_since().unwrap_or(self.began)) {
             return Some(self.failed(now));
         }
-        let steps = if clients == Share::FULL {
-            WATCHED_STEPS
-        } else {
-            1
-        };
-        if now.since(self.since) < self.pace().step.saturating_mul(steps) {
+        if now.since(self.since) < Pace::of(self.fault.cause).hold(clients) {
             return Some(self);
         }
-        let next = RETURNED.into_iter().find(|step| *step > clients)?;
-        Some(self.enter(Stage::Returning(next), now))
+        Some(self.enter(Stage::Returning(recovery::step_after(clients)?), now))
     }
 
     fn failed(self, now: Moment) -> Self {
@@ -437,12 +353,7 @@ impl Episode {
 
     /// Moves as much as the throttle allows.
     fn following(self, throttle: Option<Throttle>, now: Moment) -> Self {
-        let stage = match throttle.map(|it| (it.state, it.setback)) {
-            None | Some((State::Moving(Share::FULL), _)) => Stage::Degraded,
-            Some((State::Moving(share), _)) => Stage::Moving(rest_of(share)),
-            Some((State::Stopped(_), setback)) => Stage::Reverted(setback),
-        };
-        Self { throttle, ..self }.enter(stage, now)
+        Self { throttle, ..self }.enter(Stage::allowed_by(throttle), now)
     }
 
     const fn enter(self, stage: Stage, now: Moment) -> Self {
@@ -450,34 +361,6 @@ impl Episode {
             stage,
             since: now,
             ..self
-        }
-    }
-
-    /// An outage is tried again soon, because the version restarts at each of its deployments.
-    fn pace(&self) -> Pace {
-        let (waits, step) = match self.fault.cause {
-            Cause::Outage => ([5, 60], 5),
-            Cause::Errors | Cause::Slowness | Cause::Score => ([30, 600], 10),
-        };
-        Pace {
-            waits: waits.map(Millis::from_secs),
-            step: Millis::from_secs(step),
-        }
-    }
-}
-
-impl Stage {
-    const fn trying(
-        Reach {
-            clients,
-            has_writes,
-        }: Reach,
-        answers: u32,
-    ) -> Self {
-        Self::Trying {
-            clients,
-            answers,
-            has_writes,
         }
     }
 }
@@ -489,8 +372,4 @@ fn load(pair: Pair<'_>, now: Moment) -> Load {
         other_requests: all.saturating_sub(moved),
         is_split: pair.is_split,
     }
-}
-
-fn doubled([first, longest]: [Millis; 2], times: u32) -> Millis {
-    first.doubled(times as usize).min(longest)
 }

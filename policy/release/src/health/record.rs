@@ -3,10 +3,11 @@
 use serde::{Deserialize, Serialize};
 
 use super::background::Background;
-use super::episode::{Episode, Stage};
+use super::episode::Episode;
 use super::fault::Fault;
 use super::monitor::Monitor;
 use super::moves::{Pair, Setback};
+use super::stage::Stage;
 use crate::duration::{Millis, Moment};
 use crate::finding::Count;
 use crate::settings::Settings;
