@@ -10,15 +10,14 @@ use ombre_release::finding::{Check, Finding, Measure};
 use ombre_release::fleet::{Attempt, Member, Proposal};
 use ombre_release::judge::{Assessment, Confidence};
 use ombre_release::machine::{
-    Action, Blame, Cause, Contact, Event, GateAnswer, GroupMove, MovedBy, Phase, Release, Test,
-    TestVerdict, Transition,
+    Action, Blame, Cause, Contact, Event, GroupMove, Phase, Release, Test, TestVerdict, Transition,
 };
 use ombre_release::triggers::Trigger;
 use ombre_release::verdict::Rule;
 
 use super::alerts::aborted;
 use super::evidence::Evidence;
-use super::{command, hosts, seen, verdict};
+use super::{hosts, seen, verdict};
 use crate::timestamp::span;
 
 /// The last move of a release. The history has it too, so that it survives a restart.
@@ -421,94 +420,4 @@ fn decisive_test(proposal: &Proposal) -> Option<&Test> {
 /// Whether a release is being failed back because its hosts were unreachable. A suspect has not moved.
 fn is_unreachable(release: &Release) -> bool {
     release.reach.blame == Blame::Unreachable && !matches!(release.phase, Phase::Suspect { .. })
-}
-
-/// How a release began.
-pub(in crate::releases) fn began(attempt: &Attempt, release: &Release) -> String {
-    let Attempt {
-        candidate, stable, ..
-    } = attempt;
-    let share = release.phase.share();
-    if let Phase::Verifying { shadow, .. } = release.phase
-        && shadow > Share::ZERO
-    {
-        return format!(
-            "release of {candidate} started with a shadow step, mirroring {shadow} of users"
-        );
-    }
-    if let Some(lack) = hosts::lack(release).filter(|_| release.waits) {
-        return format!("{candidate} is waiting at {share}, because {lack}");
-    }
-    if release.waits {
-        let until = match release.holds_the_next() {
-            true => "because the previous release is paused or locked",
-            false => "until rollouts are allowed and its gates open",
-        };
-        return format!("{candidate} is waiting at {share}, {until}");
-    }
-    match release.moved_by {
-        MovedBy::Policy => {
-            format!("release of {candidate} started at {share} (stable: {stable})")
-        }
-        MovedBy::Command | MovedBy::Evidence => {
-            format!("release of {candidate} resumed at {share}")
-        }
-    }
-}
-
-/// What an edit of the policy's weight did.
-pub(in crate::releases) fn edited(service: &str, attempt: &Attempt, release: &Release) -> String {
-    let candidate = &attempt.candidate;
-    match release.pending_edit {
-        Some(edit) if edit.in_time => format!(
-            "the policy's `weight` was edited to {}, which applies to {candidate} when rollouts are allowed again",
-            edit.weight
-        ),
-        Some(edit) => format!(
-            "the policy's `weight` was edited to {}, but {candidate} stays at {}: run {} to apply it",
-            edit.weight,
-            release.phase.share(),
-            command("follow-policy", service)
-        ),
-        None => {
-            let lack = hosts::lack(release).filter(|_| release.waits);
-            let waits = lack.map(|lack| format!(", and {candidate} is waiting because {lack}"));
-            let (weight, waits) = (release.weight, waits.unwrap_or_default());
-            format!("the policy's `weight` was edited to {weight}{waits}")
-        }
-    }
-}
-
-/// The end of a release, and what is left to do.
-pub(in crate::releases) fn promoted(service: &str, attempt: &Attempt, is_limited: bool) -> String {
-    let Attempt {
-        candidate, stable, ..
-    } = attempt;
-    if is_limited {
-        return format!(
-            "{candidate} is promoted within its audience. The other users of {service} stay on {stable}"
-        );
-    }
-    format!(
-        "{candidate} is promoted: it serves all users of {service}. Set `default: {candidate}` in the policy before shutting down {stable}"
-    )
-}
-
-/// What a gate said about the next step.
-pub(in crate::releases) fn gate_answered(
-    name: &str,
-    answer: &GateAnswer,
-    attempt: &Attempt,
-    release: &Release,
-) -> String {
-    let did = match answer.is_open {
-        true => "is open",
-        false => "is closed",
-    };
-    format!(
-        "the gate {name} {did} for {} at {}: {}",
-        attempt.candidate,
-        release.phase.share(),
-        answer.reason
-    )
 }
