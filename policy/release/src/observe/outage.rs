@@ -159,7 +159,7 @@ pub(crate) fn stranded_on_candidate(
     if observed.capacity.is_queueing(Side::Candidate, now)
         && view.spec.settings.outage.is_some()
         && !view.terms.is_return
-        && !is_stable_out(observed, now)
+        && !was_stable_out(observed, now)
     {
         let finding = Finding::new(
             Check::Outage,
@@ -185,6 +185,13 @@ pub(crate) fn stranded_on_candidate(
             .counting(lost.candidate, lost.stable)
             .fired(Comparison::Worse),
     )
+}
+
+/// Whether the stable version failed when it last had users. Even a full candidate serves more of them.
+fn was_stable_out(observed: &Observations, now: Moment) -> bool {
+    let availability = &observed.availability;
+    availability.has_just_failed(Side::Stable, now)
+        || is_majority(availability.after(Moment::default()).stable.lost())
 }
 
 /// The newest failures of a candidate that has never come up. Pins can leave it too few requests for any other rule.

@@ -52,6 +52,18 @@ fn canary_that_is_too_small_is_called_that() {
 }
 
 #[test]
+fn small_canary_keeps_the_users_of_a_dead_home() {
+    let mut scenario = with_servers(HOTFIX, &[Fault::new(HOME, Dead, 0)], 33.0, Overload::Queue);
+    scenario.services[0].servers.pools[Slot::Canary as usize]
+        .as_mut()
+        .unwrap()
+        .hosts = 1;
+    let trace = world::play(&scenario);
+    assert!(!says(&trace, "its queue kept growing"), "{trace}");
+    assert_eq!(trace.services[0].exit_codes().len(), 1);
+}
+
+#[test]
 fn trial_does_not_overload_a_home_that_has_scaled_down() {
     leaves_a_scaled_down_home(
         HOTFIX,
