@@ -33,7 +33,7 @@ const STAGES: [(&str, &str); 5] = [
     ("trying", "a few that try"),
     ("reverted", "none of its clients is moved"),
     ("returning", "of its clients back"),
-    ("moving", "of its clients first"),
+    ("moving", "'s clients first"),
 ];
 
 /// By service.
@@ -116,7 +116,7 @@ pub(super) async fn record(release: &Path) -> Result<()> {
     send_until(&installation, "reverted", "none of its clients is moved").await?;
     installation.v2().set_faults(Faults::default());
     send_until(&installation, "returning", "25% of its clients back").await?;
-    send_until(&installation, "moving", "of its clients first").await?;
+    send_until(&installation, "moving", "'s clients first").await?;
     eventually(DEADLINE, "Envoy moves the first users", async || {
         ensure!(users_on_v2(&installation, "moving").await?.len() < USERS);
         Ok(())

@@ -165,14 +165,14 @@ pub(in crate::releases) fn stage(subject: &Subject<'_>, episode: &Episode, now: 
     let moved = episode.moved_share();
     match episode.stage {
         Stage::Moving(_) | Stage::Reverted(_) if episode.is_stable_full() => {
-            format!("{stable} is full, and serves {moved} of its clients")
+            format!("{stable} is full, and serves {moved} of {version}'s clients")
         }
         Stage::Moving(_) => match episode.limited_by() {
             Some(why) => format!(
-                "{stable} serves {moved} of its clients and gets more in steps, because {}",
+                "{stable} serves {moved} of {version}'s clients and gets more in steps, because {}",
                 setback(subject, why)
             ),
-            None => format!("{stable} serves {moved} of its clients first"),
+            None => format!("{stable} serves {moved} of {version}'s clients first"),
         },
         Stage::Trying { .. } => {
             format!("{stable} serves its requests, apart from a few that try {version}")
@@ -249,7 +249,7 @@ fn setback(subject: &Subject<'_>, setback: Setback) -> String {
             format!("{stable} was slow for {hits} of {trials} moved requests")
         }
         Setback::StableHarmed(Count { hits, trials }) => {
-            format!("{hits} of {trials} requests to {stable} failed or were slow during the move")
+            format!("{hits} of {trials} requests to {stable} failed or were slow")
         }
         _ => format!("{stable} did no better"),
     }

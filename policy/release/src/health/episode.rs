@@ -71,17 +71,22 @@ impl Episode {
     /// of its recent episodes.
     pub(super) fn begin(pair: Pair<'_>, relapses: u32, now: Moment) -> Option<Self> {
         let fault = pair.own.fault.filter(|it| !pair.is_shared(it, now))?;
+        let baseline = Baseline::measure(pair.stable, now);
+        let throttle = baseline.first_throttle(pair, now);
         Some(Self {
             fault,
             began: now,
-            stage: first_move::first_stage(fault.cause, pair.stable.health()),
+            stage: match throttle {
+                Some(_) => Stage::allowed_by(throttle),
+                None => first_move::first_stage(fault.cause, pair.stable.health()),
+            },
             since: now,
             moved_at: now,
             tried_at: now,
             tries: relapses,
             reverts: 0,
-            baseline: Baseline::measure(pair.stable, now),
-            throttle: None,
+            baseline,
+            throttle,
             reach: Reach::default(),
             recovered_at: Moment::default(),
         })
@@ -195,7 +200,7 @@ impl Episode {
     /// What speaks against the present move. The stable version's own users come first.
     fn setback(&self, pair: Pair<'_>, now: Moment) -> Option<Setback> {
         self.kept()?;
-        let room = self.baseline.room(self.throttle, pair);
+        let room = self.baseline.room(self.throttle, pair, now);
         if let Some(harm) = self.baseline.harm(pair, room, self.moved_at, now) {
             return Some(Setback::StableHarmed(harm));
         }
@@ -209,7 +214,7 @@ impl Episode {
 
     fn stopped(mut self, setback: Setback, pair: Pair<'_>, now: Moment) -> Self {
         let throttle = match self.throttle {
-            Some(throttle) => throttle.stopped(setback, load(pair, now), now),
+            Some(throttle) => throttle.stopped(setback, self.load(pair, now), now),
             None => Throttle::new(setback, now),
         };
         self.reverts = match setback {
@@ -237,7 +242,7 @@ impl Episode {
         if matches!(throttle.state, State::Stopped(_)) {
             return self.resuming(throttle, pair, now);
         }
-        match throttle.raised(load(pair, now), now) {
+        match throttle.raised(self.load(pair, now), now) {
             raised if raised != self.throttle && self.may_rise(pair, now) => {
                 self.following(raised, now)
             }
@@ -249,7 +254,7 @@ impl Episode {
         let (moved, held) = (pair.moved.since(self.since), now.since(self.since));
         let may_hang =
             moved.arrived() > 0 && moved.ended() == 0 && held < HANG_TIMEOUT.saturating_mul(2);
-        let room = self.baseline.room(self.throttle, pair);
+        let room = self.baseline.room(self.throttle, pair, now);
         let is_strained =
             held < MAX_STRAIN && self.baseline.is_strained(pair, room, self.moved_at, now);
         // Another overload would lose requests only to speed others up.
@@ -279,7 +284,10 @@ impl Episode {
             if pair.is_shared(&fault, now) {
                 return self;
             }
-            throttle = throttle.without_ceiling();
+            // What a busy version loses by itself is no separate fault.
+            if !self.baseline.is_busy(pair, now) {
+                throttle = throttle.without_ceiling();
+            }
         }
         match throttle.resumed(now) {
             None => self,
@@ -294,7 +302,9 @@ impl Episode {
     }
 
     fn degraded(mut self, pair: Pair<'_>, now: Moment) -> Self {
-        self.throttle = self.throttle.and_then(|it| it.raised(load(pair, now), now));
+        self.throttle = self
+            .throttle
+            .and_then(|it| it.raised(self.load(pair, now), now));
         if self.next_try().is_some_and(|at| now < at) {
             return self;
         }
@@ -351,6 +361,16 @@ impl Episode {
         Self { tries, ..self }.following(self.throttle, now)
     }
 
+    fn load(&self, pair: Pair<'_>, now: Moment) -> Load {
+        let [all, moved] =
+            [&pair.stable.users, pair.moved].map(|it| it.since(now.before(LOAD_WINDOW)).arrived());
+        Load {
+            other_requests: all.saturating_sub(moved),
+            is_split: pair.is_split,
+            is_busy: self.baseline.is_busy(pair, now),
+        }
+    }
+
     /// Moves as much as the throttle allows.
     fn following(self, throttle: Option<Throttle>, now: Moment) -> Self {
         Self { throttle, ..self }.enter(Stage::allowed_by(throttle), now)
@@ -362,14 +382,5 @@ impl Episode {
             since: now,
             ..self
         }
-    }
-}
-
-fn load(pair: Pair<'_>, now: Moment) -> Load {
-    let [all, moved] =
-        [&pair.stable.users, pair.moved].map(|it| it.since(now.before(LOAD_WINDOW)).arrived());
-    Load {
-        other_requests: all.saturating_sub(moved),
-        is_split: pair.is_split,
     }
 }

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::background::Symptom;
 use super::counts::Counts;
 use super::monitor::Monitor;
-use super::moves::Pair;
+use super::moves::{Pair, Setback};
 use super::throttle::Throttle;
 use super::window::{Span, evidence};
 use crate::detect::queue;
@@ -20,9 +20,14 @@ use crate::wilson;
 const MIN_EVIDENCE: f64 = 6.0;
 /// The same once the version has been full, which makes more harm likely.
 const REPEAT_EVIDENCE: f64 = 3.0;
-/// The same for a version that sheds bursts by itself, where each moved request displaces a part of another.
+/// The same for a version that is nearly full by itself, where each moved request displaces a part of another.
 const SATURATED_EVIDENCE: f64 = 2.0;
-/// A version's own losses are taken for shedding if this many of its requests are slow too.
+/// A queue delays the requests of at least this time together.
+const BURST: Millis = Millis::from_secs(3);
+/// The evidence of such a burst, and how long ago it may have been.
+const BURST_EVIDENCE: f64 = 4.0;
+const BURST_WINDOW: Millis = Millis::from_secs(120);
+/// With so many slow requests, a busy version needs no overload to prove it. Fewer may be due to garbage collection.
 const SATURATED_SLOW: f64 = 0.05;
 /// With less evidence than this, the harm is over.
 const CALM_EVIDENCE: f64 = 1.0;
@@ -53,6 +58,9 @@ const DRAIN_TIMEOUT: Millis = Millis::from_secs(60);
 pub(super) struct Baseline {
     losses: Count,
     slow: Count,
+    /// Whether they had to queue even before the failover.
+    #[serde(default)]
+    has_queued: bool,
 }
 
 /// What a failover has shown of the stable version's capacity. The less it has, the less evidence stops a move.
@@ -61,7 +69,7 @@ pub(super) enum Room {
     Unknown,
     /// A step has overloaded it.
     Limited,
-    /// It has had a setback, and is nearly full without any moved request.
+    /// It is nearly full without any moved request.
     Saturated,
 }
 
@@ -75,8 +83,12 @@ struct Limit {
 impl Baseline {
     /// Measures it before a move. A fault that has only just begun is part of it.
     pub(super) fn measure(stable: &Monitor, now: Moment) -> Self {
-        let [recent, minute] =
-            [RECENT, BASELINE_WINDOW].map(|it| Self::of(stable.users.since(now.before(it))));
+        let unmoved = Self {
+            has_queued: has_queued(stable, now),
+            ..Self::default()
+        };
+        let [recent, minute] = [RECENT, BASELINE_WINDOW]
+            .map(|it| unmoved.with_counts(stable.users.since(now.before(it))));
         if differ(recent.losses, minute.losses) || differ(recent.slow, minute.slow) {
             recent
         } else {
@@ -86,7 +98,7 @@ impl Baseline {
 
     /// Drops a fault that has ended, so that it hides no later harm.
     pub(super) fn lowered(self, stable: &Monitor, now: Moment) -> Self {
-        let recent = Self::of(stable.users.since(now.before(RECENT)));
+        let recent = self.with_counts(stable.users.since(now.before(RECENT)));
         let lower = |known: Count, new: Count| {
             if new.ratio() < known.ratio() / 4.0 && differ(known, new) {
                 new
@@ -97,17 +109,32 @@ impl Baseline {
         Self {
             losses: lower(self.losses, recent.losses),
             slow: lower(self.slow, recent.slow),
+            ..self
         }
     }
 
     /// How little room the stable version has shown.
-    pub(super) fn room(self, throttle: Option<Throttle>, pair: Pair<'_>) -> Room {
-        let sheds = self.losses.ratio() > pair.limits.errors && self.slow.ratio() > SATURATED_SLOW;
-        match throttle {
-            Some(_) if sheds => Room::Saturated,
-            Some(throttle) if throttle.is_full() => Room::Limited,
-            _ => Room::Unknown,
+    pub(super) fn room(self, throttle: Option<Throttle>, pair: Pair<'_>, now: Moment) -> Room {
+        let is_full = throttle.is_some_and(|it| it.is_full());
+        if self.is_busy(pair, now) && (is_full || self.slow.ratio() > SATURATED_SLOW) {
+            Room::Saturated
+        } else if is_full {
+            Room::Limited
+        } else {
+            Room::Unknown
         }
+    }
+
+    /// Whether the stable version had a queue by itself, and still has too many slow requests.
+    pub(super) fn is_busy(self, pair: Pair<'_>, now: Moment) -> bool {
+        let recent = pair.stable.users.since(now.before(BASELINE_WINDOW));
+        self.has_queued && recent.counts().slowness().ratio() > pair.limits.slow
+    }
+
+    /// The limit of a first move. A busy version can need half a minute to drain two seconds of a whole one.
+    pub(super) fn first_throttle(self, pair: Pair<'_>, now: Moment) -> Option<Throttle> {
+        self.is_busy(pair, now)
+            .then(|| Throttle::cautious(Setback::StableHarmed(self.slow), now))
     }
 
     /// Whether its users fare too badly since a move for a larger share, even if that may be chance.
@@ -203,16 +230,18 @@ impl Baseline {
         } else {
             ERROR_TIMEOUT
         };
-        (waited >= timeout && !is_full).then(|| Self::of(since.since(stopped_at.after(NEWEST))))
+        (waited >= timeout && !is_full)
+            .then(|| self.with_counts(since.since(stopped_at.after(NEWEST))))
     }
 
-    fn of(span: Span<'_>) -> Self {
+    fn with_counts(self, span: Span<'_>) -> Self {
         let counts = span
             .outlier()
             .map_or_else(|| span.counts(), |client| span.without(client));
         Self {
             losses: counts.losses(),
             slow: counts.slowness(),
+            ..self
         }
     }
 
@@ -241,6 +270,16 @@ impl Limit {
         };
         span.exceeds(self.measure, self.ratio, nats) && (self.earlier.hits == 0 || has_risen())
     }
+}
+
+/// Whether its recent slow requests came in bursts. Long polls and slow endpoints spread them evenly.
+fn has_queued(stable: &Monitor, now: Moment) -> bool {
+    let recent = stable.users.since(now.before(BURST_WINDOW));
+    let usual = recent.counts().slowness().ratio();
+    recent.buckets.iter().any(|bucket| {
+        let (burst, _) = recent.since(bucket.at.before(BURST)).split(bucket.at);
+        burst.exceeds(Counts::slowness, usual, BURST_EVIDENCE)
+    })
 }
 
 /// The delayed requests, if the queue that they have waited in is about to reach the limit.

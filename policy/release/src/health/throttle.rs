@@ -63,6 +63,8 @@ pub(super) struct Load {
     pub(super) other_requests: u64,
     /// Whether two slots share them. Their room is only lent, because a release ends with all users on one.
     pub(super) is_split: bool,
+    /// Whether they nearly fill it. Its harm then comes and goes by chance, so a step without any proves little.
+    pub(super) is_busy: bool,
 }
 
 impl Throttle {
@@ -74,6 +76,11 @@ impl Throttle {
             changed: now,
             ceiling: None,
         }
+    }
+
+    /// Begins a move with a few clients.
+    pub(super) const fn cautious(setback: Setback, now: Moment) -> Self {
+        Self::new(setback, now).enter(State::Moving(Share::whole_percent(10)), now)
     }
 
     pub(super) const fn is_full(&self) -> bool {
@@ -90,11 +97,7 @@ impl Throttle {
             other_requests: load.other_requests,
             repeats: self.ceiling.map_or(0, |it| it.repeats.saturating_add(1)),
         };
-        let ceiling = if now.since(self.changed) <= ONSET {
-            Some(hit)
-        } else {
-            self.ceiling
-        };
+        let ceiling = (self.is_full() || now.since(self.changed) <= ONSET).then_some(hit);
         Self {
             setback,
             ceiling,
@@ -134,6 +137,7 @@ impl Throttle {
         }
         let ceiling = self.ceiling.filter(|it| it.applies(share, load));
         let (next, hold) = match ceiling {
+            None if load.is_busy => (scaled(share, 2.0), SLOW_HOLD),
             None => (scaled(share, 2.0), QUICK_HOLD),
             Some(_) if load.is_split => return Some(self),
             Some(ceiling) => ceiling.step_after(share),
@@ -159,7 +163,8 @@ impl Ceiling {
         let requests = load.other_requests as f64;
         let is_peak_over =
             requests + 2.0 * requests.sqrt() < PEAK_OVER * self.other_requests as f64;
-        load.is_split || !is_peak_over && share.fraction() < OUTGROWN * self.share.fraction()
+        let is_outgrown = !load.is_busy && share.fraction() >= OUTGROWN * self.share.fraction();
+        load.is_split || !(is_peak_over || is_outgrown)
     }
 
     /// The next share, and for how long this one is held first.
@@ -201,6 +206,7 @@ mod tests {
     const LOAD: Load = Load {
         other_requests: 300,
         is_split: false,
+        is_busy: false,
     };
 
     /// Runs ten minutes in which any share above the room does harm. Returns the overloads, and the mean share.

@@ -86,6 +86,38 @@ fn home_that_answers_429_keeps_serving_its_users() {
 }
 
 #[test]
+fn home_that_queues_by_itself_gets_a_few_clients_first() {
+    let faults = [Fault::new(V2, Dead, 70)];
+    let mut scenario = limited(
+        standing(8.0, ApiTraffic::at(30.0), &faults, 130),
+        9.6,
+        Overload::Queue,
+    );
+    scenario.services[0].traffic.patience = 3;
+    let trace = expect(&scenario, &[], 80);
+    assert!((1..25).contains(&moved(&trace, ..75)));
+}
+
+#[test]
+fn earlier_stall_of_home_delays_a_failover_by_seconds() {
+    let faults = [Fault::new(HOME, Slow(1500), ONSET - 15).lasting(4), DEAD_V2];
+    let trace = expect(&standing(10.0, ApiTraffic::at(10.0), &faults, 100), &[], 0);
+    assert!(lost_for_v2(&trace, ..) <= 200);
+    assert_eq!(trace.alerts, ["version_degraded"]);
+}
+
+#[test]
+fn regular_stalls_of_home_do_not_prevent_a_failover() {
+    let stalls = (5..190)
+        .step_by(30)
+        .map(|start| Fault::new(HOME, Slow(1000), start).lasting(2));
+    let faults = Vec::from_iter(stalls.chain([Fault::new(V2, Dead, 70)]));
+    let trace = expect(&standing(10.0, ApiTraffic::at(10.0), &faults, 190), &[], 0);
+    let lost = lost_for_v2(&trace, ..);
+    assert!(lost <= 600, "v2 has lost {lost}");
+}
+
+#[test]
 fn half_of_the_room_is_used_in_the_second_minute() {
     uses_the_room(Overload::Queue, 0, 2);
 }
