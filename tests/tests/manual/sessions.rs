@@ -101,6 +101,7 @@ const DEMO: &[Step] = &[
 const RELEASE_OF_V2: &[Step] = &[
     SERVICE,
     OMBRE,
+    Page("envoy/configuration.md#Add a second service"),
     Page("routing/versions.md#Releasing a build of v2"),
 ];
 
