@@ -246,14 +246,20 @@ impl Baseline {
     }
 
     fn limits(self, pair: Pair<'_>) -> [Limit; 2] {
-        let limit = |measure, earlier: Count, symptom| Limit {
-            measure,
-            ratio: pair
+        let limit = |measure, earlier: Count, symptom: Symptom| {
+            // A background that has learned a past fault must not hide harm.
+            let plausible =
+                wilson::upper(earlier.hits, earlier.trials).max(symptom.limit(pair.limits));
+            let bar = pair
                 .stable
                 .background
                 .bar(symptom, pair.limits)
-                .max(TOLERANCE * earlier.ratio()),
-            earlier,
+                .min(plausible);
+            Limit {
+                measure,
+                ratio: bar.max(TOLERANCE * earlier.ratio()),
+                earlier,
+            }
         };
         [
             limit(Counts::losses, self.losses, Symptom::Errors),
