@@ -36,6 +36,7 @@ pub struct Exchange {
 #[derive(Debug)]
 struct Shared {
     address: SocketAddr,
+    patience: Duration,
     idle: Mutex<Vec<Connection>>,
     ended: Mutex<Vec<Exchange>>,
 }
@@ -43,8 +44,14 @@ struct Shared {
 impl Clients {
     /// Sends `request` so many times a second, with one user after the other in `x-user-id`.
     pub fn start(address: SocketAddr, request: Ask, rate: u32) -> Self {
+        Self::with_patience(address, request, rate, PATIENCE)
+    }
+
+    /// The same for clients that give up after this time.
+    pub fn with_patience(address: SocketAddr, request: Ask, rate: u32, patience: Duration) -> Self {
         let shared = Arc::new(Shared {
             address,
+            patience,
             idle: Mutex::default(),
             ended: Mutex::default(),
         });
@@ -79,7 +86,7 @@ impl Exchange {
 impl Shared {
     async fn exchange(self: Arc<Self>, request: Ask) {
         let sent = Instant::now();
-        let answer = timeout(PATIENCE, self.ask(&request)).await;
+        let answer = timeout(self.patience, self.ask(&request)).await;
         let answer = answer.ok().and_then(Result::ok);
         let is_ok = |it: &Answer| it.status == 200 && it.header("grpc-status").is_none();
         locked(&self.ended).push(Exchange {

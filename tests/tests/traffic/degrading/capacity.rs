@@ -11,6 +11,8 @@ use crate::releasing::shipping::verdicts::replace;
 
 /// Each worker serves nine requests a second.
 const WORK: Duration = Duration::from_millis(110);
+/// As in the simulated cases. The first move alone can build a queue of this length.
+const PATIENCE: Duration = Duration::from_secs(5);
 
 /// Lets an upstream queue its requests for these workers. Like Gunicorn, it also serves those whose client has left.
 async fn limit(upstream: &Upstream, workers: &Arc<Semaphore>) -> Result<()> {
@@ -30,10 +32,11 @@ fn workers(count: usize) -> Arc<Semaphore> {
 }
 
 fn users(story: Story<'_>, rate: u32) -> Clients {
-    Clients::start(
+    Clients::with_patience(
         story.gateway.envoy.address(),
         story.service.get("/cart"),
         rate,
+        PATIENCE,
     )
 }
 
