@@ -10,7 +10,7 @@ use ombre_tests::release::LONG;
 use super::terminal::Terminal;
 use super::transcript::{Block, Example, blocks, matches};
 use crate::demo::{demo, printed_address};
-use Step::{Await, Page, Paste, Shell};
+use Step::{Alert, Await, Page, Paste, Shell};
 
 enum Step {
     /// The commands of a page, or with `page#Heading` those up to the next heading.
@@ -19,6 +19,8 @@ enum Step {
     Shell(&'static str),
     /// A command that is repeated until it succeeds.
     Await(&'static str),
+    /// Waits for a warning with this text in the controller's log.
+    Alert(&'static str),
     /// Copies the blocks under a heading into a file.
     Paste(&'static str, &'static str),
 }
@@ -91,6 +93,7 @@ while sleep 0.25; do curl -s '127.0.0.1:8080/api/v2/cart?[1-5]' || true; done > 
     Await("ombre status | grep 'v2  *serving'"),
     Shell("kill %?v2.log"),
     Page("routing/versions.md#Failing over"),
+    Alert("home serves its requests until it recovers"),
 ];
 
 const DEMO: &[Step] = &[
@@ -162,18 +165,30 @@ async fn follow(steps: &[Step]) -> Result<()> {
     follow_in(Terminal::open().await?, steps).await
 }
 
-/// Takes the steps. ombre must print no warning.
+/// Takes the steps. ombre must print no warning that they do not expect.
 async fn follow_in(mut terminal: Terminal, steps: &[Step]) -> Result<()> {
     for step in steps {
         take(&mut terminal, step)
             .await
             .inspect_err(|_| eprintln!("{}", terminal.log()))?;
     }
-    let log = terminal.log();
-    let is_warning = |line: &&str| line.starts_with("warning") || line.contains(" WARN ");
-    let warnings = Vec::from_iter(log.lines().filter(is_warning));
+    let mut warnings = warnings(&terminal);
+    for step in steps {
+        if let Alert(text) = step {
+            warnings.retain(|warning| !warning.contains(text));
+        }
+    }
     ensure!(warnings.is_empty(), "{warnings:#?}");
     Ok(())
+}
+
+fn warnings(terminal: &Terminal) -> Vec<String> {
+    terminal
+        .log()
+        .lines()
+        .filter(|line| line.starts_with("warning") || line.contains(" WARN "))
+        .map(str::to_owned)
+        .collect()
 }
 
 async fn take(terminal: &mut Terminal, step: &Step) -> Result<()> {
@@ -184,6 +199,14 @@ async fn take(terminal: &mut Terminal, step: &Step) -> Result<()> {
             eventually(LONG, command, async || {
                 let (succeeded, printed) = terminal.run(command).await?;
                 succeeded.then_some(()).context(printed)
+            })
+            .await
+        }
+        Alert(text) => {
+            eventually(LONG, text, async || {
+                let warnings = warnings(terminal);
+                ensure!(warnings.iter().any(|it| it.contains(text)), "{warnings:#?}");
+                Ok(())
             })
             .await
         }
