@@ -254,7 +254,7 @@ mod long {
                 stack,
                 &line("--build b"),
                 1,
-                "--build a -- DEPLOY`), or pass `--force`",
+                "to keep it, rerun its pipeline (`ombre release shop --build a -- DEPLOY`)",
             )
             .await?;
             stack.v1.set_faults(Faults::default());
