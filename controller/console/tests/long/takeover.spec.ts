@@ -16,7 +16,7 @@ test("a slow v2 is degraded, returns, and then breaks", async ({ demo, page, con
   await expect.poll(points, MINUTES).toBeGreaterThan(6);
 
   await button(tour, "Slow v2 down").click();
-  await expect(region(page, "Needs attention")).toContainText("v2 took over 800ms", MINUTES);
+  await expect(region(page, "Needs attention")).toContainText("v2 took longer than 800ms", MINUTES);
   await expect(tour.getByText("answered by v2: 0")).toBeVisible();
   await expect(tour.getByText("slow: 0")).toBeVisible();
   await expectAccessible(tour);

@@ -109,7 +109,7 @@ pub(super) struct StepArgs {
     /// If home is the idle slot, ramp the build there. Only `--cancel` takes the slot from a running job.
     #[arg(long)]
     pub(super) force: bool,
-    /// Ship a hotfix: overtake other jobs, roll back a running candidate, and skip the schedule, windows and blackouts.
+    /// Ship a hotfix: overtake queued jobs, preempt the running one, and skip the schedule, windows and blackouts.
     /// Approvals, gates and pauses still apply.
     #[arg(long, conflicts_with_all = ["stable", "idle"])]
     pub(super) urgent: bool,

@@ -204,7 +204,7 @@ pub(in crate::releases) fn beyond_limits(
     [errors, slow]: [Count; 2],
 ) -> String {
     format!(
-        "{} is usually beyond the limits of `degrade.sustained`, with {} errors and {} of its requests over {}, so only a further rise degrades it: fix it, or raise the limits",
+        "{} is usually beyond the limits of `degrade.sustained`, with {} errors and {} of its requests over {}, so it fails over only if it gets worse: fix it, or raise the limits",
         subject.version,
         fraction(errors.ratio()),
         fraction(slow.ratio()),
@@ -217,7 +217,7 @@ fn fault(subject: &Subject<'_>, fault: &Fault) -> String {
     let Count { hits, trials } = fault.slow;
     match fault.cause {
         Cause::Slowness => {
-            format!("{version} took over {limit} for {hits} of its last {trials} requests")
+            format!("{version} took longer than {limit} for {hits} of its last {trials} requests")
         }
         Cause::Score => format!(
             "{version} exceeded the score, with {} failed and {hits} slow among its last {trials} requests",

@@ -208,7 +208,7 @@ impl MoveContext<'_> {
                 }) = evidence.judgement.findings.first() =>
             {
                 Some(format!(
-                    "its queue kept growing, and {} of {} requests failed or took over {limit}",
+                    "its queue kept growing, and {} of {} requests failed or took longer than {limit}",
                     candidate.hits, candidate.trials
                 ))
             }

@@ -30,13 +30,13 @@ pub enum Rule {
     CandidateOut,
     /// The stable build, or one in its release group, has been out for 10 s, and the candidate is not.
     StableOut,
-    /// The candidate has all users and no success, or a return home has been in doubt for 3 min.
+    /// The candidate has all users but no successful request, or a doubt has held the move back to home for 3 min.
     Hopeless,
     /// Reports or statistics are missing.
     NoEvidence,
     /// A trigger or a check has found a fault that the stable build does not have.
     Fault,
-    /// Another job needs the canary, and the stable build has too few requests to judge.
+    /// Another job is about to preempt this one, and the stable build has too few requests to be judged.
     Takeover,
     /// The candidate has a fault at 100%, and no recent trial shows whether the stable build has it too.
     UncomparedFault,
@@ -66,7 +66,7 @@ pub enum Rule {
     Hotfix,
     /// The candidate has been four times slower for twice `guards.warmup`, and that is not easing.
     Slowdown,
-    /// No request has reached the candidate, although its share should have brought eight, or 60% of the deadline has passed while the stable build has users.
+    /// The candidate has had no request. Either eight were expected by now, or 60% of the time has passed and the stable build has users.
     NoCallers,
     /// No request has reached a Kubernetes workload by its deadline.
     NoTraffic,
@@ -99,7 +99,7 @@ impl Rule {
             Verdict::Wait => "wait",
             Verdict::Step => "step",
             Verdict::Hurry | Verdict::Evacuate => "step at once",
-            Verdict::StepBack => "step back",
+            Verdict::StepBack => "run a trial",
             Verdict::Park => "wait for traffic",
             Verdict::Withdraw => "withdraw",
             Verdict::RollBack => "roll back",
