@@ -21,7 +21,9 @@ fn is_noticed(before: &Value, after: &Value) -> Option<bool> {
             Fields::read(&files, &Beside),
         ))
     };
-    let (sides, decisions) = ([read(before)?, read(after)?], &DecisionTable::default());
+    // Most edits are invalid.
+    let after = read(after)?;
+    let (sides, decisions) = ([read(before)?, after], &DecisionTable::default());
     let [before, after] = sides.each_ref().map(|(slots, policy, fields)| Side {
         policy,
         fields,
@@ -38,17 +40,65 @@ fn parsed(text: &str) -> Value {
     serde_saphyr::from_str(text).unwrap_or_else(|error| panic!("{error}"))
 }
 
+/// Keys whose examples allow no valid edit that could be guessed: the place, a service with `$` for the key's value, and
+/// two values.
+const CONSTRAINED_KEYS: [(&str, &str, [&str; 2]); 7] = [
+    (
+        "/degrade/evidence/short/",
+        "degrade: { evidence: { short: $ } }",
+        ["10s", "15s"],
+    ),
+    (
+        "/degrade/score/errors/weight/",
+        "degrade: { score: $ }",
+        ["{}", "{ errors: { weight: 0.4 }, qps: { weight: 0.2 } }"],
+    ),
+    (
+        "/degrade/score/p95/weight/",
+        "degrade: { score: $ }",
+        ["{}", "{ p95: { weight: 0.5 }, errors: { weight: 0.2 } }"],
+    ),
+    (
+        "/degrade/score/qps/weight/",
+        "degrade: { score: $ }",
+        ["{}", "{ qps: { weight: 0.4 }, p95: { weight: 0.3 } }"],
+    ),
+    (
+        "/experiment/goals/*/status/",
+        "experiment: { experiment: e, groups: [{ name: a, weight: 50 }, { name: b, weight: 50 }], goals: [{ name: g, route: checkout, status: $ }] }",
+        ["2xx", "3xx"],
+    ),
+    (
+        "/rollout/ramp/",
+        "degrade: {}\nrollout: { slots: [v1, v2], weight: 10, ramp: $ }",
+        ["automatic", "manual"],
+    ),
+    (
+        "/routes/*/critical/",
+        "degrade: {}\nrollout: { slots: [v1, v2], weight: 10 }\nroutes: [{ name: pay, path: /pay, critical: $ }]",
+        ["false", "true"],
+    ),
+];
+
+fn is_value_noticed(fields: &str, values: [&str; 2]) -> Option<bool> {
+    let [before, after] = values.map(|value| parsed(&service(&fields.replace('$', value))));
+    is_noticed(&before, &after)
+}
+
 #[test]
 fn degrade_to_is_shown() {
-    let policy = |key| {
-        parsed(&service(&format!(
-            "degrade: {{}}\nversions: [{{ name: v1, cluster: a }}, {{ name: v2, cluster: b{key} }}]"
-        )))
-    };
+    let fields = "degrade: {}\nversions: [{ name: v1, cluster: a }, { name: v2, cluster: b$ }]";
     assert_eq!(
-        is_noticed(&policy(""), &policy(", degrade_to: stable")),
+        is_value_noticed(fields, ["", ", degrade_to: stable"]),
         Some(true)
     );
+}
+
+#[test]
+fn edit_of_a_constrained_key_is_shown() {
+    for (place, fields, values) in CONSTRAINED_KEYS {
+        assert_eq!(is_value_noticed(fields, values), Some(true), "{place}");
+    }
 }
 
 mod long {
@@ -126,6 +176,14 @@ mod long {
         Some([without].into_iter().chain(others).collect())
     }
 
+    /// A key's pointer, with `*` for each index.
+    fn place_of(at: &str, key: &str) -> String {
+        let names = at
+            .split('/')
+            .map(|it| it.parse::<usize>().map_or(it, |_| "*"));
+        format!("{}/{key}/", Vec::from_iter(names).join("/"))
+    }
+
     #[test]
     fn edit_of_any_key_is_shown() {
         let words = words(&schema::policy());
@@ -136,10 +194,12 @@ mod long {
             .into_iter()
             .map(|it| service(&it))
             .chain([whole]);
-        let (mut shown, mut hidden) = (BTreeSet::new(), BTreeSet::new());
+        let mut shown =
+            BTreeSet::from(CONSTRAINED_KEYS.map(|(place, ..)| format!("/services/*{place}")));
+        let mut hidden = BTreeSet::new();
         for policy in examples.map(|it| parsed(&it)) {
             for (at, key) in keys(&policy, "") {
-                let place = format!("{}/{key}/", at.replace(char::is_numeric, ""));
+                let place = place_of(&at, &key);
                 let edits = edits(&policy, &at, &key, &words).filter(|_| !shown.contains(&place));
                 for is_shown in edits
                     .iter()
@@ -156,7 +216,8 @@ mod long {
         }
         // Removing a block of defaults changes nothing, so the keys in it speak for it.
         hidden.retain(|place| !shown.iter().any(|it| it.starts_with(place)));
-        assert_eq!(hidden, BTreeSet::new());
+        // `allow` only silences warnings.
+        assert_eq!(Vec::from_iter(hidden), ["/services/*/allow/"]);
         assert!(shown.len() > 150, "only {} keys were edited", shown.len());
     }
 }
