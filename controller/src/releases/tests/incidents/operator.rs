@@ -24,7 +24,7 @@ pub(super) async fn run(
     }
     if now.is_multiple_of(INTERVAL) {
         confirm_stable_slot(&service.name, controller).await;
-        for pipeline in pipelines.iter_mut().filter(|it| it.is_following()) {
+        for pipeline in pipelines.iter_mut().filter(|it| it.is_waiting()) {
             free(&service.name, controller, pipeline, now).await;
         }
     }

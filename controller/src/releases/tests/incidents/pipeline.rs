@@ -79,13 +79,13 @@ impl Pipeline {
         }
     }
 
-    /// Whether it waits for its verdict.
-    pub(super) fn is_following(&self) -> bool {
+    /// Whether it waits for its turn or for its verdict.
+    pub(super) fn is_waiting(&self) -> bool {
         self.trace.exit.is_none()
             && self
                 .runner
                 .as_ref()
-                .is_some_and(|it| *it.step() == Step::Follow)
+                .is_some_and(|it| matches!(it.step(), Step::Reserve | Step::Follow))
     }
 
     /// What the controller says that the jobs are doing.
