@@ -136,6 +136,8 @@ pub(crate) struct TrialOrder<'a> {
     pub(crate) moves: TrialMove<'a>,
     /// What the running trial has shown, and by which requests.
     pub(crate) concluded: Option<(Conclusion, Count)>,
+    /// Whether it has sent users to an idle stable version, which may hang, because it has served none of them yet.
+    pub(crate) is_unanswered: bool,
 }
 
 /// The requests that a trial moves.

@@ -24,13 +24,13 @@ use crate::diagnose::{Diagnosis, StableUpdate, TrialStatus};
 use crate::duration::{Millis, Moment};
 use crate::finding::{Check, Count};
 use crate::machine::{Release, TrialMove, TrialOrder};
-use crate::observe::Observations;
+use crate::observe::{Observations, outage};
 use crate::samples::Row;
 use crate::view::ReleaseView;
 use faults::Faults;
 use retest::Retest;
 pub(crate) use step_back::Purpose;
-use step_back::StepBack;
+use step_back::{HANG_TIMEOUT, StepBack};
 
 /// The trials of one release.
 #[derive(Debug, Clone, Default)]
@@ -142,7 +142,7 @@ impl Trials {
     }
 
     /// What the state machine needs to begin, widen or end the trial.
-    pub(crate) fn order(&self, view: ReleaseView<'_>) -> TrialOrder<'_> {
+    pub(crate) fn order(&self, view: ReleaseView<'_>, observed: &Observations) -> TrialOrder<'_> {
         let moves = self
             .step_back()
             .map_or(TrialMove::Retest, |step_back| TrialMove::StepBack {
@@ -157,6 +157,7 @@ impl Trials {
             is_enabled: are_enabled(view),
             moves,
             concluded: self.concluded,
+            is_unanswered: is_unanswered(view, observed),
         }
     }
 
@@ -234,6 +235,20 @@ impl Trials {
             && !view.spec.rules.sync_log
             && !self.is_stable_retired
     }
+}
+
+/// Users of a candidate that is out have nothing to lose, so they wait for no answer.
+fn is_unanswered(view: ReleaseView<'_>, observed: &Observations) -> bool {
+    let now = observed.ticked;
+    view.release.test().is_some_and(|test| {
+        let lost = observed.availability.after(test.since).stable.lost();
+        test.share == Share::FULL
+            && test.lowered_to.is_some()
+            && lost.hits == lost.trials
+            && now.since(test.since) < HANG_TIMEOUT
+            && view.has_deadline()
+            && !outage::is_candidate_out(observed, now)
+    })
 }
 
 fn are_enabled(view: ReleaseView<'_>) -> bool {

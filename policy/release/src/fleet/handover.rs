@@ -31,7 +31,7 @@ pub(super) fn evidence(inputs: Inputs<'_>, course: Course, now: Moment) -> Evide
     Evidence {
         findings: view.findings(),
         course,
-        trial: trials.order(view),
+        trial: trials.order(view, observed),
         uncompared: trials.faults.shown(),
         stable: match view.has_deadline() {
             true if outage::is_stable_surely_out(observed, now)

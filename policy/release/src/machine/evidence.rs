@@ -191,7 +191,10 @@ impl Step<'_> {
             Phase::Verifying { .. } => self.release.is_guarded(now, trigger),
             _ => self.release.may_fail_back(now, trigger) && permit == Permit::Granted,
         };
-        if allowed && self.may_roll_back() {
+        if allowed && self.evidence.trial.is_unanswered {
+            // The rollback would take the trial's users for proof that the stable version is in service.
+            self.breached();
+        } else if allowed && self.may_roll_back() {
             self.note_blame();
             self.begin_rollback(Cause::Trigger(trigger));
         } else {

@@ -30,7 +30,7 @@ const HALF: f64 = 0.5;
 /// A single caller may be in any bucket. The candidate keeps a share, because a release without one is not judged.
 const NEARLY_ALL: f64 = 0.999;
 /// Filters report a hanging request within this time. Until then, silence may mean that the moved users hang.
-const HANG_TIMEOUT: Millis = Millis::from_secs(21);
+pub(super) const HANG_TIMEOUT: Millis = Millis::from_secs(21);
 /// The evidence, in nats, that suffices beside a version without any fault. Chance reaches it about once in 250 trials.
 const MODERATE_EVIDENCE: f64 = 5.5;
 /// Two ratios count as the same fault from this proportion on, because a few moved users never match the others exactly.

@@ -1,6 +1,6 @@
 //! What a home without users seems to show, and what that may excuse.
 
-use super::super::scenario::ColdStart;
+use super::super::scenario::{ApiTraffic, ColdStart};
 use super::*;
 
 const BROKEN_CHECKOUT: Fault = Fault::new(R2, Checkout(500), EARLY_WATCH);
@@ -32,6 +32,28 @@ fn blips_of_home_excuse_no_broken_build() {
         &[HOTFIX],
         &[BROKEN_CHECKOUT, blip(65), blip(110), blip(150)],
     ));
+}
+
+#[test]
+fn rollback_waits_for_a_trial_of_a_home_that_hangs() {
+    let faults = [
+        Fault::new(HOME, Hangs, 348),
+        Fault::new(R2, Checkout(403), 353),
+        Fault::new(HOME, Slow(1500), 24),
+        Fault::new(Target::Shared, Errors(75), 295).lasting(20),
+    ];
+    let traffic = Traffic {
+        users: 5000,
+        open_pages: 0,
+        patience: 10,
+        v2: Some(ApiTraffic::at(3.0)),
+        ..TRAFFIC
+    };
+    let scenario = Scenario {
+        seed: 61525,
+        ..shop(traffic, &[RELEASE], &faults)
+    };
+    expect(&scenario, &[3], 1000);
 }
 
 #[test]
