@@ -268,7 +268,7 @@ impl Episode {
         self.reverts = self.reverts.max((waited >= CATCH_UP).into());
         let fault = pair.own.fault.unwrap_or(self.fault);
         let baseline = match throttle.setback {
-            Setback::StableHarmed(_) => self.baseline.settled(pair, throttle.changed, now),
+            Setback::StableHarmed(_) => self.baseline.settled(pair, throttle, now),
             Setback::Refused(_) | Setback::Slow(_) => {
                 let wait = REVERTED[0]
                     .doubled(self.reverts.saturating_sub(1) as usize)
@@ -285,7 +285,7 @@ impl Episode {
                 return self;
             }
             // What a busy version loses by itself is no separate fault.
-            if !self.baseline.is_busy(pair, now) {
+            if !baseline.is_busy(pair, now) {
                 throttle = throttle.without_ceiling();
             }
         }

@@ -58,7 +58,7 @@ const DRAIN_TIMEOUT: Millis = Millis::from_secs(60);
 pub(super) struct Baseline {
     losses: Count,
     slow: Count,
-    /// Whether they had to queue even before the failover.
+    /// Whether they have had to queue without any moved request.
     #[serde(default)]
     has_queued: bool,
 }
@@ -116,7 +116,10 @@ impl Baseline {
     /// How little room the stable version has shown.
     pub(super) fn room(self, throttle: Option<Throttle>, pair: Pair<'_>, now: Moment) -> Room {
         let is_full = throttle.is_some_and(|it| it.is_full());
-        if self.is_busy(pair, now) && (is_full || self.slow.ratio() > SATURATED_SLOW) {
+        let was_slow = self.slow.ratio() > SATURATED_SLOW;
+        // Shedding keeps a queue too short to show as a burst.
+        let has_shed = was_slow && self.losses.ratio() > pair.limits.errors;
+        if self.is_busy(pair, now) && (is_full || was_slow) || is_full && has_shed {
             Room::Saturated
         } else if is_full {
             Room::Limited
@@ -204,9 +207,10 @@ impl Baseline {
         (moved.hits > 0 && evidence(own, losses.ratio) >= CALM_EVIDENCE).then_some(own)
     }
 
-    /// The baseline with which requests may move again, now that none has been moved since `stopped_at`. `None` while the
-    /// stable version is still catching up, or is full by itself.
-    pub(super) fn settled(self, pair: Pair<'_>, stopped_at: Moment, now: Moment) -> Option<Self> {
+    /// The baseline with which requests may move again, now that the throttle has stopped them. `None` while the stable
+    /// version is still catching up, or is full by itself.
+    pub(super) fn settled(self, pair: Pair<'_>, throttle: Throttle, now: Moment) -> Option<Self> {
+        let stopped_at = throttle.changed;
         let waited = now.since(stopped_at);
         let since = pair.stable.users.since(stopped_at.max(now.before(RECENT)));
         let newest = since.newest(|sum, oldest| {
@@ -230,8 +234,16 @@ impl Baseline {
         } else {
             ERROR_TIMEOUT
         };
-        (waited >= timeout && !is_full)
-            .then(|| self.with_counts(since.since(stopped_at.after(NEWEST))))
+        if waited < timeout || is_full {
+            return None;
+        }
+        // A quiet version has too few requests for a burst to show its queue before the failover.
+        let unmoved = pair.stable.users.since(stopped_at.after(NEWEST)).counts();
+        let is_queueing = throttle.is_full() && unmoved.slowness().ratio() > SATURATED_SLOW;
+        Some(Self {
+            has_queued: self.has_queued || is_queueing,
+            ..self.with_counts(since.since(stopped_at.after(NEWEST)))
+        })
     }
 
     fn with_counts(self, span: Span<'_>) -> Self {

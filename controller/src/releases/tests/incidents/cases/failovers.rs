@@ -264,6 +264,21 @@ mod long {
     }
 
     #[test]
+    fn quiet_home_that_sheds_by_itself_is_not_overloaded_again() {
+        for seed in 0..8 {
+            let scenario = standing(5.0, ApiTraffic::at(12.0), &[DEAD_V2], ONSET + 600);
+            let mut scenario = Scenario { seed, ..scenario };
+            let pool = Pool {
+                hosts: 1,
+                workers: 3,
+                overload: Overload::Shed(429),
+            };
+            scenario.services[0].servers = Servers::limited(pool, 6.0);
+            expect(&scenario, &[], 300);
+        }
+    }
+
+    #[test]
     fn half_of_the_room_stays_in_use() {
         for (seed, overload) in (0..12).zip(OVERLOADS.into_iter().cycle()) {
             uses_the_room(overload, seed, if seed < 6 { 2 } else { 10 });
