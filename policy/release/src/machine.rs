@@ -136,7 +136,7 @@ pub(crate) struct TrialOrder<'a> {
     pub(crate) moves: TrialMove<'a>,
     /// What the running trial has shown, and by which requests.
     pub(crate) concluded: Option<(Conclusion, Count)>,
-    /// Whether it has sent users to an idle stable version, which may hang, because it has served none of them yet.
+    /// Whether the idle stable version has yet to serve one of the trial's users. Until it does, it may be hanging.
     pub(crate) is_unanswered: bool,
 }
 

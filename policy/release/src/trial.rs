@@ -237,7 +237,8 @@ impl Trials {
     }
 }
 
-/// Users of a candidate that is out have nothing to lose, so they wait for no answer.
+/// Whether a step back from 100% still waits for the stable version's first success. Users of a candidate that is out
+/// have nothing to lose, so they do not wait.
 fn is_unanswered(view: ReleaseView<'_>, observed: &Observations) -> bool {
     let now = observed.ticked;
     view.release.test().is_some_and(|test| {
