@@ -18,7 +18,7 @@ use crate::envoy::{self, Config, Envoy, Launcher, Listeners};
 use crate::feed::{self, Feed};
 use crate::poll::eventually;
 use crate::process::Group;
-use crate::release::LONG;
+use crate::release::{IGNORING_LATENCY, LONG};
 use crate::settle::settle;
 use crate::upstream::Upstream;
 use crate::{binaries, module};
@@ -103,6 +103,12 @@ impl ServiceSettings {
     pub const fn with_degrade_to(mut self) -> Self {
         self.has_degrade_to = true;
         self
+    }
+
+    /// For a story that is not about latency, which a busy machine adds to any version at random.
+    #[must_use]
+    pub fn ignoring_latency(self) -> Self {
+        self.with(&format!("degrade: {{ {IGNORING_LATENCY} }}"))
     }
 
     /// Merges YAML into the service. `null` removes a field.

@@ -9,7 +9,7 @@ const UNCHANGED: &str = "{}";
 
 #[tokio::test(flavor = "multi_thread")]
 async fn blame_stays_where_the_fault_is() -> Result<()> {
-    GatewaySettings::new(declare("outage", UNCHANGED))
+    GatewaySettings::new(declare("outage", UNCHANGED).map(ServiceSettings::ignoring_latency))
         .run(async |gateway| {
             callers_name_the_service_that_is_down(Chain::connect(gateway, "outage")?).await
         })

@@ -6,11 +6,12 @@ use crate::slack::Slack;
 #[tokio::test(flavor = "multi_thread")]
 async fn failing_version_alerts_and_keeps_its_requests() -> Result<()> {
     let slack = Slack::start().await?;
-    let mut settings = GatewaySettings::new([
+    let services = [
         ServiceSettings::new("readme"),
         ServiceSettings::new("article").without_slots(),
         ServiceSettings::new("overridden").with(EXPERIMENT),
-    ]);
+    ];
+    let mut settings = GatewaySettings::new(services.map(ServiceSettings::ignoring_latency));
     settings.arguments = vec![format!("--slack-webhook={}", slack.url)];
     settings
         .run(async |gateway| {

@@ -6,7 +6,6 @@ use axum::http::StatusCode;
 use axum::routing::get;
 use axum::{Json, Router};
 use ombre_tests::promoter::Promoter;
-use ombre_tests::release::IGNORING_LATENCY;
 
 use super::*;
 use crate::releasing::shipping::verdicts::replace;
@@ -74,7 +73,7 @@ async fn moved_requests_follow_the_rollout() -> Result<()> {
         .with_degrade_to()
         .with("rollout: { weight: 50, watch: 3s }")
         .with("degrade: { rescue: { not_found: true } }")
-        .with(&format!("degrade: {{ {IGNORING_LATENCY} }}"))
+        .ignoring_latency()
         .with("degrade: { evidence: { judge: 1s } }");
     GatewaySettings::new([service])
         .run(async |gateway| {

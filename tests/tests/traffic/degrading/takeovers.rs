@@ -7,7 +7,9 @@ use ombre_tests::upstream::GRPC;
 use super::*;
 
 fn guarded(name: &str) -> ServiceSettings {
-    ServiceSettings::new(name).with_degrade_to()
+    ServiceSettings::new(name)
+        .with_degrade_to()
+        .ignoring_latency()
 }
 
 #[tokio::test(flavor = "multi_thread")]
