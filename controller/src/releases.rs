@@ -119,6 +119,21 @@ pub(crate) enum Message {
     Cluster(String),
 }
 
+impl Message {
+    /// Whether a client waits for its result. Such a message changes nothing, or publishes its change before the reply.
+    const fn has_reply(&self) -> bool {
+        match self {
+            Self::Command(..)
+            | Self::Preview(..)
+            | Self::Applicable(..)
+            | Self::Endpoints(..)
+            | Self::Build(..)
+            | Self::Cancel(..) => true,
+            Self::Sampled(_) | Self::Drained(..) | Self::Gate(_) | Self::Cluster(_) => false,
+        }
+    }
+}
+
 /// The release loop of one term as leader.
 pub struct Engine {
     publisher: Arc<Publisher>,
@@ -192,6 +207,7 @@ impl Engine {
         self.reconcile().await;
         self.publish_snapshot();
         loop {
+            let mut is_published = false;
             // Not `biased`: clients that always have one more command would hold up every tick, and so every fail-back.
             tokio::select! {
                 () = stopped(&mut stop) => break,
@@ -201,6 +217,7 @@ impl Engine {
                     break;
                 }
                 Some(message) = self.inbox.recv() => {
+                    is_published = message.has_reply();
                     if let Some(pause) = self.receive(message).await {
                         // After a tick that took too long the next one is not earlier.
                         next = (next + pause).max(Instant::now());
@@ -217,7 +234,9 @@ impl Engine {
                 }
             }
             self.heartbeats.observe(self.now());
-            self.publish_snapshot();
+            if !is_published {
+                self.publish_snapshot();
+            }
         }
         self.publisher.know_hosts(|hosts| hosts.envoys.clear());
         self.metrics.stable_builds_failing.set(0);

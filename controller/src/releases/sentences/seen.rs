@@ -17,7 +17,7 @@ const MOST_USERS: f64 = 1000.0;
 
 /// Its table, with what limits that evidence.
 pub(in crate::releases) fn table(member: &Member) -> EndpointTable {
-    let Sides { candidate, stable } = member.seen().traffic;
+    let Sides { candidate, stable } = member.traffic();
     let mut table = member.endpoints();
     if stable.is_anonymous() {
         table.warnings.push("most requests have no ID or cookie, so a client may alternate between the builds: unless they are first visits, add a header or a `claim` that identifies it to `unit`, or `{ header: \":address\" }`; if they come from another service, list that in `behind` instead".to_owned());
@@ -75,7 +75,7 @@ pub(super) fn seen(member: &Member) -> String {
         return format!("{text}{}", remarks(member));
     }
     let mut text = counted(member);
-    if member.seen().traffic.candidate.is_hollow() && !member.terms.promotes_unreached {
+    if member.traffic().candidate.is_hollow() && !member.terms.promotes_unreached {
         text += ". Warning: nothing shows that it works; set `rollout.on_no_traffic: withdraw`, or run a smoke test with `--smoke`";
     }
     if let [only] = &member.endpoints().rows[..]

@@ -64,7 +64,7 @@ fn at(subject: &str, users: Sides<Count>, finding: &Finding, member: &Member) ->
         _ => (finding.symptom(), "for"),
     };
     let build = candidate_build(member);
-    let whom = if member.seen().traffic.stable.is_anonymous() {
+    let whom = if member.traffic().stable.is_anonymous() {
         "requests"
     } else {
         "users"

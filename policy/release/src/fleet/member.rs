@@ -21,7 +21,7 @@ use crate::rule::Rule;
 use crate::samples::Ending;
 use crate::settings::Terms;
 use crate::spec::{Attempt, ReleaseSpec};
-use crate::table::{Culprit, EndpointTable, Seen};
+use crate::table::{Culprit, EndpointTable, Seen, Traffic};
 use crate::trial::Trials;
 use crate::trial::preemption::{self, WayBack};
 use crate::view::ReleaseView;
@@ -112,6 +112,12 @@ impl Member {
     #[must_use]
     pub fn seen(&self) -> Seen {
         self.observed().table().seen()
+    }
+
+    /// The kinds of requests that both versions have had. Unlike [`Self::seen`], it visits no endpoint.
+    #[must_use]
+    pub fn traffic(&self) -> Sides<Traffic> {
+        self.observed().table().traffic
     }
 
     /// The changes that do not hold the release, each as a clause that begins with its endpoint.

@@ -45,7 +45,8 @@ pub(crate) struct Entry {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Totals {
     pub(crate) requests: Sides<u64>,
-    pub(crate) cells: BTreeMap<Answer, Cell>,
+    /// Most scopes have one or two, but a node of the map has room for eleven.
+    pub(crate) cells: BTreeMap<Answer, Box<Cell>>,
     /// Whether some errors of the candidate are rescued requests.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     has_rescues: bool,

@@ -37,7 +37,8 @@ pub struct Seen {
 pub(crate) struct StoredTable {
     entries: Vec<(Scope, Totals)>,
     users: UserSketch,
-    served: BTreeSet<u16>,
+    /// In ascending order. Each snapshot of the release copies them.
+    served: Vec<u16>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     start: Option<Start>,
     #[serde(default)]
@@ -131,14 +132,14 @@ impl Table {
             users: self.users,
             traffic: self.traffic,
             start: self.whole().map(|whole| whole.trend.start),
-            served: served.take(2 * super::MOST_ENDPOINTS).collect(),
+            served: Vec::from_iter(BTreeSet::from_iter(served.take(2 * super::MOST_ENDPOINTS))),
         }
     }
 
     pub(crate) fn restore(stored: StoredTable) -> Self {
         let mut table = Self {
             users: stored.users,
-            served: stored.served,
+            served: stored.served.into_iter().collect(),
             traffic: stored.traffic,
             ..Self::default()
         };
