@@ -306,16 +306,14 @@ impl Engine {
         let rival = holder.filter(|job| job.id != request.owner);
         // What another pipeline has left in the slot is no deployment of this one.
         let before = rival.map_or_else(|| slots.clone(), |_| slots.freed(now));
-        let rolled = match slots.is_recovered() {
-            true => None,
-            false => self.roll(signed, (&compiled, &before), now)?,
+        let with_candidate = |after: Slots| {
+            let monitors = self.handle.monitors.read();
+            let stable = monitors.stable(service).and_then(|it| it.present(now));
+            let after = after
+                .dated(&before, stable)
+                .expecting(signed.expected.clone());
+            awaiting_admission(&compiled, service, after)
         };
-        if let Some(after) = rolled {
-            return match rival {
-                Some(job) => Err(BuildError::leased(service, &slots.deployed().name, job)),
-                None => Ok(Some(after)),
-            };
-        }
         let after = match intent {
             Intent::Stable { .. }
                 if !request.force && self.release(service).is_some_and(|it| !it.is_out()) =>
@@ -324,43 +322,40 @@ impl Engine {
             }
             Intent::Stable { slot, build } => {
                 let after = before.with_stable(slot, build.as_deref(), now);
-                Some(after.ok_or_else(|| BuildError::UnknownSlot(slot.clone()))?)
+                let after = after.ok_or_else(|| BuildError::UnknownSlot(slot.clone()))?;
+                Some(with_candidate(after))
             }
             _ if slots.is_recovered() => {
                 let text = sentences::recovered(service, &slots);
                 return Err(BuildError::NeedsOperator(text));
             }
+            _ if let Some(after) = self.roll(signed, (&compiled, &before), now)? => Some(after),
             Intent::StopLease if self.is_canary_in_use(signed, &slots) => None,
             _ if let Err(error) = self.check_roll_is_over(signed, &slots) => return Err(error),
             Intent::UndoTo(build) if before.stable.build.as_ref() == Some(build) => None,
             Intent::UndoTo(build) if before.spare.build.as_ref() != Some(build) => {
                 return Err(BuildError::NotPrevious(build.clone()));
             }
-            _ => before.after(request, self.release(service), now)?,
+            _ => before
+                .after(request, self.release(service), now)?
+                .map(with_candidate),
         };
         // Users are home, but only the end of the rival's deployment shows which build they have.
-        if let Some(job) = rival.filter(|_| slots.is_home_early() && *intent == Intent::Lease) {
+        let is_undecided = slots.is_home_early() && *intent == Intent::Lease;
+        if let Some(job) = rival.filter(|_| after.is_some() || is_undecided) {
             return Err(BuildError::leased(service, &slots.deployed().name, job));
         }
         let Some(after) = after else { return Ok(None) };
-        if let Some(job) = rival {
-            return Err(BuildError::leased(service, &slots.spare.name, job));
-        }
         let is_freed = is_release && after.serial().is_none();
         if !is_freed && !matches!(intent, Intent::Stable { .. }) {
-            match self.check_build(&compiled, &slots, signed) {
+            match self.check_build(&compiled, (&slots, &after), signed) {
                 // Clients of 5e5d1f5 do not expect these waits.
                 Err(BuildError::Kept(..) | BuildError::Absent(..))
                     if !signed.can_wait && !slots.has_watch() => {}
                 checked => checked?,
             }
         }
-        let monitors = self.handle.monitors.read();
-        let stable = monitors.stable(service).and_then(|it| it.present(now));
-        let after = after
-            .dated(&before, stable)
-            .expecting(signed.expected.clone());
-        Ok(Some(awaiting_admission(&compiled, service, after)))
+        Ok(Some(after))
     }
 
     /// Stores the slots of one service without a history entry, if they have changed.

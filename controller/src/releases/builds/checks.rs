@@ -1,4 +1,4 @@
-//! Whether the spare slot may be deployed to, or get users.
+//! Whether a slot may be deployed to, or get users.
 
 use ombre_plan::document::Revision;
 use ombre_release::builds::{BuildCommand, BuildRequest, Slots, Usage};
@@ -27,7 +27,7 @@ impl Engine {
     pub(super) fn check_build(
         &self,
         compiled: &Compiled,
-        slots: &Slots,
+        (slots, after): (&Slots, &Slots),
         signed: &AuthorizedRequest,
     ) -> Result<(), BuildError> {
         let AuthorizedRequest {
@@ -39,6 +39,8 @@ impl Engine {
         let is_stable = build.is_some() && build == slots.stable.build.as_deref();
         match request.command {
             BuildCommand::Reserve { .. } if request.force => Ok(()),
+            // Home serves during a roll, so it is neither vacated nor drained. The release's holds keep a roll from being due.
+            BuildCommand::Reserve { .. } if after.is_rolling() => Ok(()),
             BuildCommand::Reserve { .. } => {
                 self.check_unused(slots, signed, is_stable)?;
                 self.check_drained(slots, signed, &spec)
