@@ -4,6 +4,7 @@
 use ombre_plan::share::Share;
 use ombre_release::duration::Millis;
 use ombre_release::evidence::Side;
+use ombre_release::finding::Measure;
 use ombre_release::fleet::Attempt;
 use ombre_release::judge::Judgement;
 use ombre_release::samples::Sum;
@@ -45,19 +46,21 @@ impl Evidence<'_> {
         let clause = clauses.find_map(|(trigger, clause)| {
             clause.filter(|_| fired.is_none_or(|fired| fired == trigger))
         });
+        let mut findings = self.judgement.findings.iter();
+        let found = findings.find(|it| it.comparison.is_some());
+        // Background errors explain no other difference, such as a lost field.
+        let kinds = match found {
+            Some(found) if !matches!(found.measure, Measure::Failed | Measure::Unfinished) => {
+                String::new()
+            }
+            _ => self.kinds(),
+        };
         let victims = match victims {
-            Some(victims) if clause.is_none() => return victims + &self.kinds(),
+            Some(victims) if clause.is_none() => return victims + &kinds,
             Some(victims) => victims + "; ",
             None => String::new(),
         };
-        let of_table = || {
-            let found = self
-                .judgement
-                .findings
-                .iter()
-                .find(|it| it.comparison.is_some())?;
-            Some(findings::finding(found, self.attempt) + &self.kinds())
-        };
+        let of_table = || Some(findings::finding(found?, self.attempt) + &kinds);
         let clause = clause
             .or_else(of_table)
             .unwrap_or_else(|| format!("{} failed its analysis", self.attempt.candidate));

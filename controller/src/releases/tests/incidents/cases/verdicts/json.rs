@@ -47,6 +47,18 @@ fn renamed_field_reaches_few_users_and_its_fix_ships() {
 }
 
 #[test]
+fn lost_field_is_not_explained_by_background_errors() {
+    let mut scenario = orders(|build| order(if build == "r1" { "total" } else { "sum" }));
+    let background = Fault::new(Target::Shared, Errors(4), 0);
+    scenario.services[0].faults.push(background);
+    let printed = printed(&ends(&scenario, &[REFUSED], "`total` is missing"));
+    let verdict = printed.lines().find(|it| it.contains("r2 rolled back"));
+    let verdict = verdict.unwrap();
+    assert!(!verdict.contains("rescued"), "{verdict}");
+    assert!(!verdict.contains("server errors"), "{verdict}");
+}
+
+#[test]
 fn renamed_field_is_promoted_once_it_is_declared() {
     let renamed = orders(|build| order(if build == "r1" { "total" } else { "sum" }));
     let scenario = renamed.then_declared("r3");
