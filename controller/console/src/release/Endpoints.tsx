@@ -15,6 +15,8 @@ export function Endpoints({ service }: { service: string }) {
   if (!data?.rows.length) return null;
   const { builds, rows, omitted, warnings, is_sampled } = data;
   const shown = isExpanded ? rows : rows.slice(0, FIRST_ROWS);
+  // Only the newest users of a busy endpoint are kept, but all its failures.
+  const columns = COLUMNS.filter((name) => !is_sampled || name !== "Users");
   return (
     <Card title="Endpoints" aside={<Pair {...builds} />}>
       {warnings.map((text) => (
@@ -22,7 +24,7 @@ export function Endpoints({ service }: { service: string }) {
           <Sentence text={text} />
         </p>
       ))}
-      <Table label="List of endpoints" columns={COLUMNS}>
+      <Table label="List of endpoints" columns={columns}>
         {shown.map(({ endpoint, difference, affected, users, requests, failed, p95_ms }) => (
           <tr>
             <th scope="row">
@@ -34,7 +36,7 @@ export function Endpoints({ service }: { service: string }) {
                 </small>
               )}
             </th>
-            {[users, requests, failed, p95_ms].map((sides) => (
+            {[...(is_sampled ? [] : [users]), requests, failed, p95_ms].map((sides) => (
               <td>
                 <Pair {...sides} />
               </td>
@@ -42,7 +44,7 @@ export function Endpoints({ service }: { service: string }) {
           </tr>
         ))}
       </Table>
-      {is_sampled && <p class="muted">Busy endpoints show a sample of their recent users.</p>}
+      {is_sampled && <p class="muted">Busy endpoints show a sample of their requests.</p>}
       {shown.length < rows.length ? (
         <button onClick={() => setExpanded(true)}>Show {rows.length - shown.length} more</button>
       ) : (
