@@ -117,10 +117,3 @@ fn read(
     }
     Ok(ledgers)
 }
-
-/// The warning for a build that is about to replace one with open streams, and has had none.
-pub(crate) fn untested_streams(build: &str) -> String {
-    format!(
-        "the stable build has open WebSockets or streams, and {build} has had none, because their clients have not reconnected: open one in a smoke test, such as with `--smoke`"
-    )
-}

@@ -76,7 +76,7 @@ pub use release_metrics::{ALERTS, ReleaseMetrics};
 use runtime::Runtime;
 use sampler::Sampler;
 pub(crate) use sentences::builds::undo_line;
-pub(crate) use sentences::jobs::job_views;
+pub(crate) use sentences::jobs::{job_views, untested_streams};
 pub(crate) use sentences::slots::{builds_status, slots_need, slots_view};
 pub use sentences::{
     DetailView, GuardrailView, HoldView, TriggerView, add_sentences, details,

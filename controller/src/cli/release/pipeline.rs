@@ -17,7 +17,7 @@ use crate::cli::output::OutputFormat;
 use crate::cli::polling::{Polling, Progress, UNAPPLIED};
 use crate::cli::propagation::Followers;
 use crate::cli::wait::Standing;
-use crate::release_log::untested_streams;
+use crate::releases::untested_streams;
 use crate::runner::ends_job;
 
 /// How long an undo waits for requests that prove it. The controller keeps watching after that.

@@ -6,10 +6,10 @@ use ombre_release::fleet::Member;
 use ombre_release::verdict::Rule;
 use ombre_release::wilson;
 
+use super::jobs::untested_streams;
 use super::numbers::upper_bound;
 use super::verdict::{doubt, stable_fault};
 use crate::evidence::outcomes::Omissions;
-use crate::release_log::untested_streams;
 
 const MOST_NAMED: usize = 5;
 /// The estimate of the users is reliable up to this number.
