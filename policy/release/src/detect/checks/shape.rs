@@ -1,6 +1,8 @@
 //! The candidate's successful responses are empty, of another type, or of a much different size. Each is one fraction,
 //! compared by the Kullback-Leibler divergence of both versions' counts.
 
+use ombre_plan::share::Share;
+
 use super::Part;
 use super::ordinary::Ordinary;
 use crate::finding::{Check, Finding, Level, Measure};
@@ -70,6 +72,8 @@ fn is_large(part: &Part<'_>, finding: &Finding, difference: f64) -> bool {
 
 pub(super) fn size(part: &Part<'_>) -> Option<Finding> {
     let may_json_shrink = may_json_shrink(part);
+    // With all users the reference is the past, when a new process may have had no data yet.
+    let may_grow = part.release.terms.tolerates_blank_json && part.release.share == Share::FULL;
     let finding = largest(part, |own| {
         let bytes = 1u64.checked_shl(own.size.into()).unwrap_or(u64::MAX);
         // Sizes are compared only with those of the same encoding; others may be either.
@@ -88,7 +92,7 @@ pub(super) fn size(part: &Part<'_>) -> Option<Finding> {
             differs(
                 part,
                 Measure::Larger(bytes / 2),
-                &|shape| is_alike(shape) && shape.size >= own.size,
+                &|shape| is_alike(shape) && shape.size >= own.size && !may_grow,
                 &|shape| !is_alike(shape) || reach(shape) >= own.size,
             ),
         ]

@@ -131,6 +131,23 @@ fn process_that_starts_without_data_gets_home() {
     }
 }
 
+/// Its data arrives when it has just got all users, so its responses are larger than in the step before.
+#[test]
+fn process_that_gets_its_data_at_the_last_step_gets_home() {
+    for cold_for in [15, 18] {
+        let application = Application::new(
+            |_| Call::get("/alerts"),
+            move |received| {
+                let is_cold = received.build == "r2" && received.age < cold_for;
+                let count = if is_cold { 0 } else { 100 };
+                Response::json(&json!(vec![json!({ "name": "disk full" }); count]))
+            },
+        );
+        let printed = printed(&ends(&release_of(application), &[PROMOTED], "was compared"));
+        assert!(!printed.contains("bytes or more"), "{printed}");
+    }
+}
+
 #[test]
 fn size_still_counts_at_an_endpoint_whose_json_is_unread() {
     let call = |visit: Visit| Call::get(["/alerts", "/balance"][visit.number as usize % 2]);
