@@ -59,6 +59,7 @@ mod long {
     #[tokio::test]
     async fn each_kind_of_wrong_json_is_rolled_back() -> Result<()> {
         let mut site = start(Application::Orders, "first", TRAFFIC).await?;
+        site.edit_policy("json: true", "json: strict").await?;
         for (build, expected) in [
             ("null", "`total` is null or empty"),
             ("string", "`total` is a string instead of a number"),
