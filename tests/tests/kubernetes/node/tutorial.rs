@@ -33,7 +33,7 @@ async fn tutorial_promotes_one_image_and_rolls_another_back() -> Result<()> {
                 let command = example.command.replace("$?", "$code");
                 let otherwise = if example.may_fail { " || code=$?" } else { "" };
                 script += &format!(
-                    "echo '{MARK}'; sort statuses.log | uniq -c >statuses-{}\n",
+                    "echo '{MARK}'; touch statuses.log; sort statuses.log | uniq -c >statuses-{}\n",
                     examples.len()
                 );
                 script += &format!("{{ {command}; }} 2>&1{otherwise}\n");
