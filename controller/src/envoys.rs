@@ -111,7 +111,7 @@ pub struct Envoy {
     pub last_seen: Instant,
     /// Whether it closed its connections and has not come back.
     pub left: bool,
-    /// Whether an Envoy with the same `node.id` connected after it had left.
+    /// Whether an Envoy with the same `node.id` has taken its place, as after a restart.
     pub replaced: bool,
     /// Its xDS streams, if it is served over xDS.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -269,6 +269,9 @@ impl Envoys {
             envoy.reads = self.reads(envoy);
             envoy.presence = envoy.presence_at(now, published);
         }
+        envoys
+            .chunk_by_mut(|one, other| one.id.name == other.id.name)
+            .for_each(presence::mark_hot_restarted);
         envoys
     }
 

@@ -17,8 +17,23 @@ const AWAY: Duration = Duration::from_secs(15);
 /// default cluster.
 const FIRST_POLICY: Duration = Duration::from_secs(15);
 
+/// The old process of a hot restart exits within this time: Envoy's default `--parent-shutdown-time-s`, and a minute.
+const HOT_RESTART: Duration = Duration::from_secs(16 * 60);
+
 /// The time in which an Envoy whose poll has ended sends the next one.
 const BETWEEN_POLLS: Duration = Duration::from_millis(500);
+
+/// Takes the Envoys with one `node.id`, and marks those that have left soon after the newest one came.
+pub(super) fn mark_hot_restarted(envoys: &mut [Envoy]) {
+    let serving = envoys.iter().filter(|it| it.presence == Presence::Serving);
+    let Some(successor) = serving.map(|it| it.first_seen).max() else {
+        return;
+    };
+    for old in envoys.iter_mut().filter(|it| it.presence == Presence::Left) {
+        let overlap = old.last_seen.checked_duration_since(successor);
+        old.replaced |= old.first_seen < successor && overlap.is_some_and(|it| it <= HOT_RESTART);
+    }
+}
 
 impl Envoy {
     /// `published` is since when there has been a policy.

@@ -62,6 +62,32 @@ fn headers(name: &str, applied: &str) -> HeaderMap {
 }
 
 #[test]
+fn old_process_of_a_hot_restart_is_replaced_once_it_has_left() {
+    for (name, presence, last_seen, successor_came, is_replaced) in [
+        ("a hot restart", Presence::Left, 130, 100, true),
+        ("it may reconnect", Presence::Serving, 130, 100, false),
+        ("it may be cut off", Presence::Silent, 130, 100, false),
+        (
+            "both have served for long",
+            Presence::Left,
+            2000,
+            100,
+            false,
+        ),
+        ("the other one is older", Presence::Left, 130, 0, false),
+    ] {
+        let old = Envoy {
+            presence,
+            last_seen: at(last_seen),
+            ..Envoy::new(EnvoyId::named("e1"), at(10))
+        };
+        let mut envoys = [old, Envoy::new(EnvoyId::named("e1"), at(successor_came))];
+        presence::mark_hot_restarted(&mut envoys);
+        assert_eq!(envoys.map(|it| it.replaced), [is_replaced, false], "{name}");
+    }
+}
+
+#[test]
 fn overtaken_poll_takes_no_confirmation_back() {
     let envoys = Envoys::default();
     for (name, sequence, applied, expected) in [

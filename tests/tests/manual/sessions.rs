@@ -439,7 +439,9 @@ mod long {
 
     #[tokio::test]
     async fn guide_leads_from_both_versions_to_the_retirement() -> Result<()> {
-        follow(&[FROM_BOTH_VERSIONS, LIFE_CYCLE].concat()).await
+        // An alert during the restart, such as `version_unreached`, would be an unexpected warning.
+        let hot_restart = [Shell("restart_envoy"), NOTHING_LOST];
+        follow(&[FROM_BOTH_VERSIONS, &hot_restart, LIFE_CYCLE].concat()).await
     }
 
     #[tokio::test]
