@@ -90,7 +90,10 @@ impl Episode {
             stage: match throttle {
                 Some(_) => Stage::allowed_by(throttle),
                 None if backlog.is_some() => Stage::Degraded,
-                None => first_move::first_stage(fault.cause, pair.stable.health()),
+                None => {
+                    let is_heavy = first_move::is_heavy(pair, baseline, now);
+                    first_move::first_stage(fault.cause, pair.stable.health(), is_heavy)
+                }
             },
             since: now,
             moved_at: now,
@@ -305,8 +308,11 @@ impl Episode {
 
     fn moving(self, staying: Share, pair: Pair<'_>, now: Moment) -> Self {
         let (moved, waited) = (pair.moved.since(self.moved_at), now.since(self.since));
-        first_move::next_stage(self.fault.cause, staying, moved, waited)
-            .map_or(self, |stage| self.enter(stage, now))
+        let next = match first_move::is_heavy(pair, self.baseline, now) {
+            true => first_move::next_heavy_stage(staying, waited),
+            false => first_move::next_stage(self.fault.cause, staying, moved, waited),
+        };
+        next.map_or(self, |stage| self.enter(stage, now))
     }
 
     fn trying(self, reach: Reach, ended: u32, pair: Pair<'_>, now: Moment) -> Self {

@@ -155,6 +155,11 @@ impl Baseline {
         self.has_queued && recent.counts().slowness().ratio() > pair.limits.slow
     }
 
+    /// How many requests the stable version would have open at this rate per second.
+    pub(super) fn concurrency(self, rate: f64) -> f64 {
+        rate * self.latency_us as f64 / 1e6
+    }
+
     /// The limit of a first move. A busy version can need half a minute to drain two seconds of a whole one.
     pub(super) fn first_throttle(self, pair: Pair<'_>, now: Moment) -> Option<Throttle> {
         self.is_busy(pair, now)

@@ -99,6 +99,16 @@ fn home_that_queues_by_itself_gets_a_few_clients_first() {
     assert!((1..25).contains(&moved(&trace, ..75)));
 }
 
+/// Two seconds of all v2's requests would fill a queue that the clients' retries then keep full.
+#[test]
+fn home_with_far_fewer_requests_than_v2_gets_a_few_clients_first() {
+    let scenario = standing(20.0, ApiTraffic::at(80.0), &[DEAD_V2], ONSET + 60);
+    let mut scenario = limited(scenario, 40.0, Overload::Queue);
+    let traffic = &mut scenario.services[0].traffic;
+    (traffic.patience, traffic.retries) = (3, true);
+    expect(&scenario, &[], 40);
+}
+
 #[test]
 fn earlier_stall_of_home_delays_a_failover_by_seconds() {
     let faults = [Fault::new(HOME, Slow(1500), ONSET - 15).lasting(4), DEAD_V2];
