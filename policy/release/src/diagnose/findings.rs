@@ -13,7 +13,9 @@ use crate::finding::{Check, Finding, Level, Measure, MeasureKind, Reference, Sco
 use crate::judge::Judgement;
 use crate::machine::TestVerdict;
 use crate::observe::Observations;
+use crate::tick::Side;
 use crate::triggers::drift::AnswerKind;
+use crate::triggers::relative::is_lower;
 use crate::view::ReleaseView;
 
 /// The checks return the most severe findings first, so further ones would only lengthen the status.
@@ -178,6 +180,13 @@ fn against_baseline(
     let Some(baseline) = baseline.filter(|it| it.share < view.share()) else {
         return against_deployment(view, observed, now);
     };
+    // Going back to a step that had the fault already would acquit the build.
+    let before = view.terms.stable_at_deployment.unwrap_or_default();
+    if is_lower(before.error_counts(), baseline.stable.error_counts())
+        && let Some(finding) = against_deployment(view, observed, now)
+    {
+        return Some(finding);
+    }
     // A step that keeps its share is not compared with an ever older baseline.
     if !has_all
         && now.since(baseline.at)
@@ -207,18 +216,24 @@ fn against_baseline(
     Some(finding)
 }
 
-/// The same without a good step. Users wait for a hotfix, and a return brings no new build.
+/// The same without a good step. A return brings no new build, and users wait for a hotfix unless it fails them too.
 fn against_deployment(
     view: ReleaseView<'_>,
     observed: &Observations,
     now: Moment,
 ) -> Option<Finding> {
-    let applies = view.has_deadline()
-        && view.share() < Share::FULL
-        && !(view.terms.is_urgent || view.terms.is_return);
+    let applies = view.has_deadline() && view.share() < Share::FULL && !view.terms.is_return;
     let before = view.terms.stable_at_deployment.filter(|_| applies)?;
     let budget = Budget::of(observed.table());
-    observed.judge.against_deployment(now, &before, budget)
+    let hangs = observed.availability.is_abandoned(Side::Candidate, now);
+    let measures = [
+        Some(Measure::Failed),
+        hangs.then_some(Measure::Unfinished),
+        (!view.terms.is_urgent).then_some(Measure::Above(view.spec.settings.limits.latency)),
+    ];
+    observed
+        .judge
+        .against_deployment(now, &before, measures.into_iter().flatten(), budget)
 }
 
 /// Whether a user's errors may be those that everybody has. Reports name a user who is not among the four busiest only

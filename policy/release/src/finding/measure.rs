@@ -96,6 +96,14 @@ impl MeasureKind {
         })
     }
 
+    /// As [`Self::count`], for the totals of filters. There, a request without a latency has failed or is unfinished.
+    pub(crate) fn count_with_hangs(self, sum: &Sum) -> Count {
+        match self {
+            Self::Unfinished => (sum.requests.saturating_sub(sum.timed), sum.requests).into(),
+            _ => self.count(sum),
+        }
+    }
+
     /// Counts it in a row of a test. A request that fails in another way is not cured.
     pub(crate) fn count_row(self, row: &Row) -> Count {
         let sum = Sum::of(&Sample::Counted(row.counts()), Millis::ZERO);

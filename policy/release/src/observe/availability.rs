@@ -141,6 +141,13 @@ impl Availability {
         last.lost().ratio() > OUT || fresh.lost().ratio() > OUT
     }
 
+    /// Whether clients have given up on most of a version's fresh requests. Those may be long polls.
+    pub(crate) fn is_abandoned(&self, side: Side, now: Moment) -> bool {
+        let fresh = self.ticks.iter().filter(|(at, _)| now.since(*at) < FRESH);
+        let fresh = fresh.fold(Requests::default(), |sum, (_, tick)| sum + tick[side]);
+        fresh.abandoned > fresh.all / 2
+    }
+
     /// The run in which a version has served, if it goes on.
     pub(crate) fn serving(&self, side: Side, now: Moment) -> Option<Run> {
         let run = self.run(side, now, |it| SERVING * it.trials as f64 - it.hits as f64)?;

@@ -1,9 +1,12 @@
 //! The workers of one slot, and the queue in front of each host. Times are milliseconds.
 
+use std::collections::VecDeque;
+
 use super::scenario::{Database, Overload, Pool};
 
 const LONGEST_QUEUE: u64 = 10_000;
 const SHORT_BACKLOG: u64 = 600;
+const RECENT_QUERIES: usize = 20;
 
 pub(super) struct Queues {
     overload: Overload,
@@ -15,6 +18,8 @@ pub(super) struct Queues {
 pub(super) struct ConnectionPool {
     timeout: u64,
     busy_until: Vec<u64>,
+    /// Whether each recent query got no connection, the newest first.
+    timed_out: VecDeque<bool>,
 }
 
 impl Queues {
@@ -53,6 +58,7 @@ impl ConnectionPool {
         Self {
             timeout: database.timeout_ms,
             busy_until: vec![0; database.connections],
+            timed_out: VecDeque::new(),
         }
     }
 
@@ -60,10 +66,17 @@ impl ConnectionPool {
     pub(super) fn hold(&mut self, time: u64, now: u64) -> Result<u64, u64> {
         let connection = self.busy_until.iter_mut().min().unwrap();
         let wait = connection.saturating_sub(now);
+        self.timed_out.truncate(RECENT_QUERIES - 1);
+        self.timed_out.push_front(wait > self.timeout);
         if wait > self.timeout {
             return Err(self.timeout);
         }
         *connection = now + wait + time;
         Ok(wait)
+    }
+
+    /// The fraction of the recent queries that got no connection.
+    pub(super) fn loss(&self) -> f64 {
+        self.timed_out.iter().filter(|it| **it).count() as f64 / RECENT_QUERIES as f64
     }
 }

@@ -311,17 +311,39 @@ impl Upstreams {
 
     fn condition_of(&self, slot: Slot, host: Option<Deployment>, now: u64) -> Condition {
         let symptoms = self.symptoms(slot, host, now);
-        let served = |path| symptoms.iter().map(move |it| 1.0 - self.loss(*it, path));
+        let is_slow = symptoms.iter().any(|it| matches!(it, Symptom::Slow(_)));
+        // The other slot would get its connections once this one had no users.
+        let database = self.database.as_ref().filter(|_| is_slow);
+        let served = |path| {
+            let losses = symptoms.iter().map(move |it| self.loss(*it, path));
+            losses
+                .chain(database.map(ConnectionPool::loss))
+                .map(|loss| 1.0 - loss)
+        };
+        let of_workers = self.servers.capacity(slot) / self.shrinkage(slot, now) as f64;
         Condition {
             build: host.map(|it| it.0),
             mixed: None,
             losses: PATHS.map(|path| 1.0 - served(path).product::<f64>()),
             api_loss: 1.0 - served(API_READ).product::<f64>(),
-            capacity: self.servers.capacity(slot) / self.shrinkage(slot, now) as f64,
+            capacity: of_workers.min(self.capacity_of_database(&symptoms)),
             is_cold: self.cold_start(slot, now).is_some(),
             hangs: symptoms.iter().any(|it| self.outlasts_clients(*it)),
-            is_slow: symptoms.iter().any(|it| matches!(it, Symptom::Slow(_))),
+            is_slow,
         }
+    }
+
+    /// The requests per second that its connections allow, if all have these symptoms.
+    fn capacity_of_database(&self, symptoms: &[Symptom]) -> f64 {
+        let query_ms = symptoms
+            .iter()
+            .fold(self.servers.work_ms, |ms, it| match it {
+                Symptom::Slow(latency) => ms.max(*latency),
+                _ => ms,
+            });
+        self.servers.database.map_or(f64::INFINITY, |database| {
+            1000.0 * database.connections as f64 / query_ms as f64
+        })
     }
 
     fn cold_start(&self, slot: Slot, now: u64) -> Option<ColdStart> {

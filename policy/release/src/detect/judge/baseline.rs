@@ -15,6 +15,9 @@ use crate::table::Profile;
 use crate::triggers::drift::{self, NOTICEABLE};
 use crate::triggers::relative::is_lower;
 
+/// Clients also give up on a healthy service, so this much more of its requests has to be abandoned.
+const HANG_MARGIN: f64 = 0.3;
+
 /// The last step at which nothing spoke against the candidate.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Baseline {
@@ -116,24 +119,26 @@ impl Judge {
         })
     }
 
-    /// What has got worse at both versions since `before`. The finding counts the stable version's requests, because the
-    /// candidate has few at its first step.
+    /// The first of these measures that has got worse at both versions since `before`. The finding counts the stable
+    /// version's requests, because the candidate has few at its first step.
     pub(crate) fn against_deployment(
         &self,
         at: Moment,
         before: &Sum,
+        mut measures: impl Iterator<Item = Measure>,
         budget: Budget,
     ) -> Option<Finding> {
         let (evidence, limits) = (&self.settings.evidence, &self.settings.limits);
         let [short, longest] = [evidence.short, evidence.longest].map(|it| self.of_step(at, it));
         let (span, stable) = self.stable.grown(at, short, longest, evidence.enough / 10);
         let candidate = self.candidate.sum(at, span);
-        let measures = [
-            (Measure::Failed, limits.errors),
-            (Measure::Above(limits.latency), limits.slow),
-        ];
-        measures.into_iter().find_map(|(measure, margin)| {
-            let of = |sum: &Sum| measure.kind().count(sum);
+        measures.find_map(|measure| {
+            let margin = match measure {
+                Measure::Failed => limits.errors,
+                Measure::Unfinished => HANG_MARGIN,
+                _ => limits.slow,
+            };
+            let of = |sum: &Sum| measure.kind().count_with_hangs(sum);
             let (own, present, before) = (of(&candidate), of(&stable), of(before));
             let least = self.settings.guards.relative.times * before.ratio() + margin;
             // A candidate that is warming up has no latencies.

@@ -87,7 +87,7 @@ impl Judge {
                     all.total(),
                 ))
             }
-            _ => measure.count(&window.sum(at, span)),
+            _ => measure.count_with_hangs(&window.sum(at, span)),
         });
         Sides { candidate, stable }
     }

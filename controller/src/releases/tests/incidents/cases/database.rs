@@ -38,6 +38,42 @@ fn build_whose_query_fills_the_pool_is_rolled_back() {
     }
 }
 
+/// The pool is full from the first step on, so that step is no reference for the second.
+#[test]
+fn hotfix_whose_query_fills_the_pool_is_rolled_back() {
+    let mut scenario = release(None, &[HOTFIX], &[Fault::new(R2, Slow(8000), 0)]);
+    scenario.services[0].servers.database = Some(Database {
+        connections: 6,
+        timeout_ms: 500,
+    });
+    let trace = expect(&scenario, &[2], 60 * RATE as usize);
+    assert!(says(&trace, "harms something that both builds use"));
+}
+
+/// Clients give up before the pool's timeout, so no request gets an error.
+#[test]
+fn build_that_makes_both_slots_hang_is_rolled_back() {
+    for job in [RELEASE, HOTFIX] {
+        let mut scenario = release(None, &[job], &[Fault::new(R2, Slow(8000), 0)]);
+        let shop = &mut scenario.services[0];
+        shop.traffic.patience = 3;
+        shop.servers.database = Some(Database {
+            connections: 4,
+            timeout_ms: 5000,
+        });
+        let trace = expect(&scenario, &[2], 70 * RATE as usize);
+        assert!(says(&trace, "harms something that both builds use"));
+    }
+}
+
+#[test]
+fn clients_that_give_up_on_both_slots_cost_no_good_build() {
+    let hang = Fault::new(Target::Shared, Hangs, 20).lasting(45);
+    let mut scenario = release(None, &[RELEASE], &[hang]);
+    scenario.services[0].traffic.patience = 3;
+    expect(&scenario, &[0], 50 * RATE as usize);
+}
+
 #[test]
 fn build_with_a_greedy_pool_is_kept_from_home() {
     for (cap, percent) in [(None, 100), (None, 30), (Some(10), 75)] {
