@@ -208,6 +208,7 @@ impl Engine {
         }
         self.undo_candidate(signed).await?;
         self.vacate_canary(signed).await?;
+        self.end_preempted_job(signed).await?;
         self.preempt_roll(signed).await?;
         self.leave_unready_home(signed).await?;
         if let Intent::UndoTo(build) = intent {

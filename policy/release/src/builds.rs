@@ -256,9 +256,6 @@ impl Slots {
     pub fn promoted(&self, release: &Release, now: Moment) -> Option<Self> {
         self.own(Some(release))
             .filter(|release| release.is_complete() && !self.is_rolling())?;
-        if self.is_return() {
-            return Some(self.switched(now));
-        }
         Some(self.with_promotion(now))
     }
 
@@ -273,6 +270,9 @@ impl Slots {
     }
 
     fn with_promotion(&self, now: Moment) -> Self {
+        if self.is_return() {
+            return self.switched(now);
+        }
         let mut next = self.next(ChangeKind::Promoted, now);
         next.end(&self.spare, BuildState::Promoted, now);
         next.swap(Usage::Previous);

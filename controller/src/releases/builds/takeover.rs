@@ -4,7 +4,7 @@
 use ombre_plan::share::Share;
 use ombre_release::builds::{HomeState, Slots, Usage};
 use ombre_release::fleet::{Member, WayBack};
-use ombre_release::jobs::{Event, RollbackCause, Takeover};
+use ombre_release::jobs::{Event, RollbackCause, Stage, Takeover, Target};
 use ombre_release::machine::{PhaseName, Ramp, Release};
 
 use super::{AuthorizedRequest, BuildError, Intent};
@@ -153,6 +153,42 @@ impl Engine {
         self.swap_slots(service, after, entry).await
     }
 
+    /// Ends the job that has lost home to a hotfix, if that has stalled there. After a failed hotfix the job resumes,
+    /// unless its own build is failing: the preemption has cut its watch short.
+    pub(super) async fn end_preempted_job(
+        &mut self,
+        request: &AuthorizedRequest,
+    ) -> Result<(), BuildError> {
+        let (service, owner) = (&request.service, &request.request.owner);
+        let (_, slots) = self.slots(service)?;
+        let table = slots.job_table();
+        let waiting = table
+            .active()
+            .find(|job| job.id == *owner && job.stage == Stage::Draining(Target::Home));
+        let hotfix = slots
+            .own(self.release(service))
+            .filter(|_| slots.is_away() && !slots.is_return());
+        let Some((job, hotfix)) = waiting.zip(hotfix) else {
+            return Ok(());
+        };
+        let failing = self
+            .handle
+            .stable_trial(service)
+            .and_then(|it| it.failing());
+        let text = match (hotfix.failed, failing) {
+            (None, _) if hotfix.record.stalled => sentences::behind_stalled_hotfix(service, &slots),
+            // A job that began after the failure is an operator's rerun.
+            (Some(failed), Some(count)) if job.since <= failed => {
+                sentences::not_resumed(service, &slots, count)
+            }
+            _ => return Ok(()),
+        };
+        let step = self.step_jobs(service, &slots, Event::Leave(owner));
+        self.store_step(service, &step, (&request.actor, &request.reason))
+            .await?;
+        Err(BuildError::NeedsOperator(text))
+    }
+
     /// An override would pass to another build, and with a sync log the other slot may lack writes.
     pub(super) fn may_swap(&self, service: &str) -> bool {
         let spec = self
@@ -190,7 +226,9 @@ fn takeover_of(member: &Member, slots: Option<&Slots>) -> Takeover {
             ))
         && release.paused.is_none()
         && release.approval.ready.is_none();
-    if member.terms.is_return || release.is_out() {
+    let is_stuck =
+        release.shared_fault.is_some() || release.stable_failed.is_some() || release.record.stalled;
+    if member.terms.is_return && !is_stuck || release.is_out() {
         Takeover::Never
     } else if needs_job && is_automatic {
         Takeover::IfAbandoned

@@ -3,6 +3,7 @@
 use ombre_api::jobs::JobView;
 use ombre_release::builds::Slots;
 use ombre_release::duration::Moment;
+use ombre_release::finding::Count;
 use ombre_release::jobs::{Effect, Job, Kind, Milestone, Outcome, Stage};
 use ombre_release::machine::Release;
 
@@ -99,6 +100,24 @@ pub(in crate::releases) fn not_taken_over(
         ),
     };
     format!("{spare} keeps its users, because {stable} serves them worse: {fix}")
+}
+
+/// Why a preempted job stops waiting for home.
+pub(in crate::releases) fn behind_stalled_hotfix(service: &str, slots: &Slots) -> String {
+    let Slots { stable, spare, .. } = slots;
+    format!(
+        "{stable} is not deployed to {}, because the release of {spare} has stalled: see `ombre status {service}`",
+        spare.name
+    )
+}
+
+/// Why a preempted job does not get home after the hotfix has failed there.
+pub(in crate::releases) fn not_resumed(service: &str, slots: &Slots, failing: Count) -> String {
+    let Slots { stable, spare, .. } = slots;
+    format!(
+        "{stable} is not deployed to {}, because it failed {} of its last {} requests: release another fix with `ombre release {service} --urgent -- DEPLOY`, or rerun this job to deploy it anyway",
+        spare.name, failing.hits, failing.trials
+    )
 }
 
 /// Why the hotfix or undo of `build` gets the stable slot.

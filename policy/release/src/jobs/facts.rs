@@ -47,9 +47,9 @@ pub(crate) enum Spare<'a> {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 #[non_exhaustive]
 pub enum Takeover {
-    /// None, because it is the stable build on its way home.
+    /// None, because it is the stable build, and about to be home.
     Never,
-    /// Only a hotfix, because an operator has a say in the release, or it needs no job.
+    /// Only a hotfix, because an operator has a say in the release, it needs no job, or its return to home is stuck.
     ByHotfix,
     /// Any job, once the candidate's own has ended.
     IfAbandoned,

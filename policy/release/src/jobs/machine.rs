@@ -271,7 +271,7 @@ impl Step<'_> {
 
     /// Has the candidate rolled back for the job whose turn it is.
     fn take_over(&mut self, applicant: &Applicant<'_>) {
-        let Spare::Candidate(build, Stage::Ramping | Stage::Watching) = self.facts.spare else {
+        let Spare::Candidate(build, _) = self.facts.spare else {
             return;
         };
         let is_abandoned = self.table.is_orphaned(build, &self.facts.liveness);

@@ -110,7 +110,10 @@ impl World {
             liveness: self.heartbeats.liveness("shop"),
             smoke_answers: self.answers.clone(),
             has_smoke_reports: self.has_reports,
-            takeover: Takeover::IfAbandoned,
+            takeover: match self.spare {
+                Spare::Candidate(_, Stage::Returning) => Takeover::Never,
+                _ => Takeover::IfAbandoned,
+            },
             is_in_group: false,
         };
         let effects = self.table.step(event, &facts, self.now);
