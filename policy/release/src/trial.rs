@@ -112,6 +112,11 @@ impl Trials {
             step_back.cancel_extension();
         }
         let overall = step_back.overall(observed);
+        if view.has_stranded_peer && step_back.purpose() == Purpose::Attribution {
+            // Its group has stepped back to a version that is out. No result is kept, so the trial is repeated later.
+            self.concluded = Some((Conclusion::Inconclusive, overall.stable.harmed()));
+            return None;
+        }
         let is_cancelled =
             step_back.purpose() == Purpose::Preemption && self.preemption_requested.is_none();
         self.concluded = if is_cancelled {

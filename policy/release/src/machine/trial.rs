@@ -191,21 +191,20 @@ impl Step<'_> {
         }
     }
 
-    /// The trial of the first finding that asks for one.
+    /// The trial of the first finding that asks for one. A fault of all requests comes first, because it hits each user
+    /// and route too.
     fn next_retest(&mut self) -> Option<Test> {
-        let mut findings = self
-            .evidence
-            .findings
-            .iter()
-            .filter(|it| it.level == Level::Test)
-            .peekable();
-        if findings.peek().is_none() || !self.may_retest() {
+        let findings = self.evidence.findings.iter();
+        let mut findings = Vec::from_iter(findings.filter(|it| it.level == Level::Test));
+        if findings.is_empty() || !self.may_retest() {
             return None;
         }
+        findings.sort_by_key(|it| it.scope != Scope::All);
         self.release
             .tests
             .retain(|test| self.context.now.since(test.since) < DAY);
         findings
+            .into_iter()
             .find_map(|finding| self.retest_of(finding))
             .filter(|_| self.release.tests.len() < MAX_RETESTS)
     }

@@ -313,6 +313,11 @@ impl EvidenceStage {
         })
     }
 
+    /// Whether a user who is set aside for failed requests has had another one after this time.
+    pub(crate) fn has_set_aside_failure(&self, side: Side, after: Moment) -> bool {
+        self.units.has_set_aside_failure(side, after)
+    }
+
     /// Those among the compared requests after `since`, of a critical route or of the service.
     pub(crate) fn repeats(&self, route: Option<&str>, since: Moment) -> Repeats {
         let repeats = self.scope(route).map(|it| it.repeats(&self.units, since));

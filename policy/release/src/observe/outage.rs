@@ -98,8 +98,11 @@ pub(crate) fn suspends_pins(
     now: Moment,
 ) -> Option<bool> {
     let is_out = if has_all_users {
-        // Only open pages reach the stable version then, and they may send few requests.
+        // Only open pages reach the stable version then. They may send few requests, and count as outliers if those fail.
+        let settled = view.release.raised.unwrap_or(now).after(HEALTH_WINDOW);
+        let since = settled.max(now.before(HEALTH_WINDOW));
         observed.availability.has_just_failed(Side::Stable, now)
+            || observed.evidence.has_set_aside_failure(Side::Stable, since)
     } else {
         lasting(view, observed, Side::Stable, now).is_some()
     };
@@ -141,9 +144,9 @@ pub(crate) fn stranded_on_stable(
     if !view.has_deadline() || view.spec.rules.sync_log || view.terms.is_stable_excused {
         return None;
     }
-    // The candidate may have caused a milder fault, which a trial finds out first.
-    let outage =
-        lasting(view, observed, Side::Stable, now).filter(|it| is_majority(it.requests.lost()))?;
+    // The candidate may have caused a milder fault. A trial finds that out, before users begin to leave.
+    let outage = lasting(view, observed, Side::Stable, now)
+        .filter(|it| is_majority(it.requests.lost()) || view.release.record.stable_alerted)?;
     let availability = &observed.availability;
     let harmed = availability
         .after(outage.first.max(now.before(MIN_OUTAGE)))

@@ -368,8 +368,13 @@ impl Table {
 
     /// Whether the service has enough users to be judged by them alone.
     pub(crate) fn has_crowd(&self) -> bool {
-        let users = self.whole().map(|whole| whole.visitors.len());
-        self.is_sampled && users.is_some_and(|users| users.candidate.max(users.stable) >= CROWD)
+        self.crowd().is_some()
+    }
+
+    /// The sampled users of the version that has more, if they are a crowd.
+    pub(crate) fn crowd(&self) -> Option<usize> {
+        let users = self.whole()?.visitors.len();
+        Some(users.candidate.max(users.stable)).filter(|it| self.is_sampled && *it >= CROWD)
     }
 }
 

@@ -109,6 +109,11 @@ impl Faults {
             .min(MAX_INTERVAL)
     }
 
+    /// Whether the stable version was worse in the last step back that gave it requests.
+    pub(super) const fn was_stable_worse(&self) -> bool {
+        self.stable_worse_count > 0
+    }
+
     /// How long the next step back lasts if both versions are still out. It doubles with each repetition.
     pub(super) fn extended_duration(&self) -> Millis {
         match self.shared_outage_count {

@@ -55,7 +55,10 @@ pub(crate) fn way_back(
         .all
         > 0;
     let has_enough = recent.stable.all >= MIN_REQUESTS || outage::is_candidate_out(observed, now);
-    if is_responding && has_enough && is_within(recent, MIN_DIFFERENCE) {
+    // A stable version that was worse before may be too small, which a few users do not show.
+    let may_be_too_small = trials.faults.was_stable_worse()
+        && trials.step_back().is_some_and(|it| !it.has_tried_half(now));
+    if is_responding && has_enough && !may_be_too_small && is_within(recent, MIN_DIFFERENCE) {
         return WayBack::Safe;
     }
 
@@ -64,10 +67,8 @@ pub(crate) fn way_back(
     let is_no_worse = match trials.step_back() {
         Some(step_back) if now.since(step_back.since) >= DECISION_TIME => {
             let overall = step_back.overall(observed);
-            is_within(
-                overall,
-                MIN_DIFFERENCE + overall.candidate.harmed().ratio() / 2.0,
-            )
+            let margin = MIN_DIFFERENCE + overall.candidate.harmed().ratio() / 2.0;
+            !may_be_too_small && is_within(overall, margin)
         }
         // Nothing new can be learned.
         None if observed.availability.is_idle() && !has_restarted

@@ -2,7 +2,7 @@
 
 use ombre_plan::share::Share;
 
-use super::step_back::{LOOKBACK, is_stable_worse};
+use super::step_back::{is_stable_worse, requests_around};
 use crate::detect::attribution::{Conclusion, MoveCounts};
 use crate::duration::{Millis, Moment};
 use crate::finding::{Count, Measure, Scope};
@@ -149,14 +149,12 @@ impl Retest {
 /// Whether the moved users are worse off. A stable version that had users may be the subject of the trial itself, and
 /// users who were failed by both builds lose nothing.
 fn is_harmful(observed: &Observations, stored: &Test) -> bool {
-    let was_candidate_serving = || {
-        let earlier = observed.availability.after(stored.since.before(LOOKBACK));
-        earlier.candidate.harmed().ratio() < stored.before.ratio() / 3.0
-    };
+    let requests = requests_around(stored.since, observed);
+    let was_candidate_serving = requests.candidate.harmed().ratio() < stored.before.ratio() / 2.0;
     outage::has_stable_failed_since(observed, stored.since)
-        && (stored.lowered_to != Some(Share::SMALLEST) || was_candidate_serving())
+        && (stored.lowered_to != Some(Share::SMALLEST) || was_candidate_serving)
         || outage::is_stable_overloaded(observed, observed.ticked)
-        || stored.share == Share::FULL && is_stable_worse(observed.availability.after(stored.since))
+        || stored.share == Share::FULL && is_stable_worse(requests)
 }
 
 /// Queues take time to drain after the share is lowered. A fault of the candidate alone is left to the triggers.

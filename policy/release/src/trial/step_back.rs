@@ -23,6 +23,8 @@ const TIMEOUT: Millis = Millis::from_secs(60);
 const OVERALL_TIMEOUT: Millis = Millis::from_secs(30);
 /// The first users bring about this many requests a second, so that a dead stable version loses only a few.
 const INITIAL_RATE: f64 = 2.0;
+/// They are about this many, because a fraction without any user looks like a stable version that hangs.
+const INITIAL_USERS: f64 = 3.0;
 /// The first fraction is large enough to reach half of the users in six doublings, and leaves room for at least one.
 const MIN_INITIAL_FRACTION: f64 = 0.01;
 const MAX_INITIAL_FRACTION: f64 = 0.25;
@@ -39,7 +41,7 @@ const MODERATE_EVIDENCE: f64 = 5.5;
 /// Two ratios count as the same fault from this proportion on, because a few moved users never match the others exactly.
 const SIMILAR_RATIO: f64 = 2.0 / 3.0;
 /// The candidate's requests of this time before the trial count too, because it may keep hardly any.
-pub(super) const LOOKBACK: Millis = Millis::from_secs(10);
+const LOOKBACK: Millis = Millis::from_secs(10);
 /// An extension compares the requests of at most this time, so that older failures do not hide a recovery.
 const EXTENSION_ROUND: Millis = Millis::from_secs(20);
 
@@ -109,7 +111,11 @@ impl StepBack {
         let fraction = if recent.lost().ratio() > 0.5 && extended_duration == Millis::ZERO {
             HALF
         } else {
-            (INITIAL_RATE / rate).clamp(MIN_INITIAL_FRACTION, MAX_INITIAL_FRACTION)
+            let crowd = observed.table().crowd();
+            let by_users = crowd.map_or(0.0, |users| INITIAL_USERS / users as f64);
+            (INITIAL_RATE / rate)
+                .max(by_users)
+                .clamp(MIN_INITIAL_FRACTION, MAX_INITIAL_FRACTION)
         };
         Self {
             since: now,
@@ -127,6 +133,12 @@ impl StepBack {
         self.purpose
     }
 
+    /// Whether reports have shown how the stable version does with half of the users.
+    pub(super) fn has_tried_half(&self, now: Moment) -> bool {
+        self.fraction > HALF
+            || self.fraction == HALF && now.since(self.widened) >= DOUBLING_INTERVAL
+    }
+
     /// What is left of the candidate's share.
     pub(super) fn lowered(&self, share: Share) -> Share {
         let permille = (share.fraction() * (1.0 - self.fraction) * 1000.0).round() as usize;
@@ -140,15 +152,8 @@ impl StepBack {
             .collect()
     }
 
-    /// All requests of the stable version during the trial, and the candidate's recent ones.
     pub(super) fn overall(&self, observed: &Observations) -> Sides<Requests> {
-        Sides {
-            candidate: observed
-                .availability
-                .after(self.since.before(LOOKBACK))
-                .candidate,
-            stable: observed.availability.after(self.since).stable,
-        }
+        requests_around(self.since, observed)
     }
 
     /// Adds the newest tick, and moves more users if that is due.
@@ -314,6 +319,15 @@ impl FaultComparison {
         };
         let min_hits = if has_timed_out { 1 } else { MIN_RESPONSES };
         self.moved.hits >= min_hits && self.moved.ratio() >= SIMILAR_RATIO * own.ratio()
+    }
+}
+
+/// All requests of the stable version since a trial began, and the candidate's recent ones.
+pub(super) fn requests_around(began: Moment, observed: &Observations) -> Sides<Requests> {
+    let availability = &observed.availability;
+    Sides {
+        candidate: availability.after(began.before(LOOKBACK)).candidate,
+        stable: availability.after(began).stable,
     }
 }
 

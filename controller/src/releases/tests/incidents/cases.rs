@@ -202,6 +202,20 @@ fn failing_build_keeps_no_pins() {
     expect(&open_pages_on_a_dead_home(), &[0], 250);
 }
 
+/// Home's errors grow slowly, so its two open pages look like outliers before it fails most requests.
+#[test]
+fn few_open_pages_leave_a_failing_home_in_the_watch() {
+    let traffic = Traffic {
+        users: 20,
+        open_pages: 2,
+        ..TRAFFIC
+    };
+    for seed in 0..4 {
+        let scenario = shop(traffic, &[HOTFIX], &[Fault::new(R1, Unreadable, 0)]);
+        expect(&Scenario { seed, ..scenario }, &[0], 10);
+    }
+}
+
 #[test]
 fn refusals_at_full_share_are_rolled_back() {
     for (job, start) in [(RELEASE, WATCH), (HOTFIX, 0)] {
@@ -258,6 +272,18 @@ fn monitor_does_not_cost_a_quiet_service_its_home() {
     traffic.rate = 0.0;
     let trace = expect(&shop(traffic, &[RELEASE], &[fault]), &[0], 0);
     assert!(says(&trace, "Only GET / was requested"));
+}
+
+/// These depend on their timing, so they are drawn instead of written out.
+#[test]
+fn moves_beside_a_failing_home_keep_the_guarantees() {
+    let seeds = [
+        // A flawed build is lowered from 100%, and home fails more.
+        1_260_028, // A hotfix asks for the canary, and home has scaled down.
+        1_230_076, // Home's errors grow past a half while a doubt holds the build.
+        1_230_075,
+    ];
+    assert_eq!(super::sweep(seeds.into_iter()).failed, [0; 0]);
 }
 
 #[test]
@@ -328,6 +354,22 @@ fn group_stops_stepping_back_once_one_home_is_worse() {
     scenario.services.push(stock);
     scenario.is_group = true;
     expect(&scenario, &[2, 0], 400);
+}
+
+#[test]
+fn trial_of_one_member_ends_when_it_finds_the_home_of_another_out() {
+    let mut scenario = shop(
+        Traffic::BUSY,
+        &[RELEASE],
+        &[Fault::new(HOME, Dead, WATCH - 10)],
+    );
+    let fault = Fault::new(R2, Checkout(500), WATCH);
+    let mut stock = shop(TRAFFIC, &[RELEASE], &[fault]).services.remove(0);
+    stock.name = "stock".to_owned();
+    scenario.services.push(stock);
+    scenario.is_group = true;
+    let trace = expect(&scenario, &[3], 200);
+    assert!(says(&trace, "`shop` in its release group fails most"));
 }
 
 #[test]
@@ -408,6 +450,30 @@ fn hotfix_ramps_on_a_home_that_fails() {
 }
 
 #[test]
+fn preempted_job_resumes_after_a_failed_hotfix_unless_its_build_is_failing() {
+    let mut scenario = hotfix_beside_a_dead_idle_home();
+    let broken_hotfix = Fault::new(Target::Build("r3"), Errors(100), EARLY_WATCH + 60);
+    scenario.services[0].faults.push(broken_hotfix);
+    let trace = expect(&scenario, &[0, 2], 60);
+    assert_eq!(deployments(&trace, 0), [Slot::Canary, Slot::Home]);
+
+    let faults = &mut scenario.services[0].faults;
+    faults.push(Fault::new(R2, Errors(30), EARLY_WATCH + 40));
+    let trace = expect(&scenario, &[1, 2], 250);
+    assert_eq!(deployments(&trace, 0), [Slot::Canary]);
+    assert!(says(&trace, "rerun this job to deploy it anyway"));
+}
+
+#[test]
+fn preempted_job_ends_when_the_hotfix_stalls() {
+    let mut scenario = hotfix_beside_a_dead_idle_home();
+    let outage = Fault::new(Target::Shared, Errors(100), EARLY_WATCH + 60);
+    scenario.services[0].faults.push(outage);
+    let trace = expect(&scenario, &[1, 3], 4000);
+    assert!(says(&trace, "is not deployed to home, because the release"));
+}
+
+#[test]
 fn next_job_leaves_users_with_the_build_that_works() {
     let jobs = [
         aborted(HOTFIX, Abort::Cancel, 55),
@@ -461,6 +527,18 @@ fn second_hotfix_does_not_wait_for_a_partial_one() {
     ];
     let trace = expect(&shop(TRAFFIC, &jobs, &faults), &[2, 0], 300);
     assert!(trace.services[0].jobs[1].released < Some(EARLY_WATCH + 30));
+}
+
+#[test]
+fn hotfix_and_undo_do_not_wait_for_a_return_that_fails_in_both_slots() {
+    let fault = Fault {
+        onset: Onset::HomeDeployment(15),
+        ..Fault::new(R2, AllButRoot, 0)
+    };
+    for job in [Job::new(Urgent, "r3", 220), Job::new(Undo, "r1", 220)] {
+        let trace = expect(&shop(TRAFFIC, &[HOTFIX, job], &[fault]), &[1, 0], 800);
+        assert!(trace.services[0].jobs[1].released < Some(job.start + 45));
+    }
 }
 
 #[test]

@@ -193,6 +193,13 @@ impl Units {
         }
     }
 
+    pub(super) fn has_set_aside_failure(&self, side: Side, after: Moment) -> bool {
+        let is_failure = |it: Finding| it.symptom == Symptom::Failed;
+        self.slots[side].iter().any(|slot| {
+            slot.is_set_aside() && slot.hit > after && slot.finding.is_some_and(is_failure)
+        })
+    }
+
     pub(super) fn is_set_aside(&self, side: Side, row: &Row) -> bool {
         let mut slots = self.slots[side].iter();
         slots.any(|slot| Some(slot.unit) == row.unit && slot.is_set_aside())
