@@ -56,9 +56,8 @@ async fn hotfix_passes_an_envoy_that_reaches_no_slot() -> Result<()> {
         site.prints("envoys", 0, "edge-9")
     })
     .await?;
-    // At a quicker pace, a busy machine would slow only the served requests, and so raise the error ratio.
-    let _served = Load::start(site.traffic, 12, PACE * 8, users())?;
-    let _refused = Load::start(traffic, 1, PACE * 8, users())?;
+    // Only probes reach that Envoy. `incidents::cases::shared_faults` has the verdicts beside its failed requests.
+    let _load = Load::start(site.traffic, 12, PACE * 8, users())?;
 
     let job = "release shop --build r2 --ready /up --ready-timeout 4s";
     site.prints(
