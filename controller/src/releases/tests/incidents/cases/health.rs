@@ -302,14 +302,15 @@ mod long {
             Fault::new(V2, Errors(2), 0),
             Fault::new(V2, Dead, 10).lasting(4),
         ];
-        let mut scenario = standing(5.0, ApiTraffic::at(8000.0), &faults, 36);
+        let mut scenario = standing(5.0, ApiTraffic::at(8000.0), &faults, 44);
         scenario.fleet = Fleet {
             envoys: 50,
             workers: 16,
         };
         let trace = expect(&scenario, &[], 0);
         assert!(moved(&trace, ..) > 0);
-        assert_eq!(moved(&trace, 34..), 0);
+        // So much traffic moves in steps, which take eight of these seconds.
+        assert_eq!(moved(&trace, 42..), 0);
     }
 
     #[test]

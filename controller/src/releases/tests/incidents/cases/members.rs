@@ -84,7 +84,12 @@ fn promotes_a_fix(scenario: &Scenario) -> u64 {
     let trace = expect_of_v2(scenario, 0);
     let (released, ramp) = (v2(&trace).jobs[0].released.unwrap(), ramp(&trace).unwrap());
     assert!(moved(&trace, ..released + ramp) > 0);
-    assert_eq!(moved(&trace, released + ramp..), 0);
+    // A trial sends users to the failing slot, and so to v1.
+    let seconds = (0..).zip(v2(&trace).seconds.windows(2));
+    for (at, pair) in seconds.skip((released + ramp) as usize) {
+        let is_trial = pair.iter().any(|it| it.share_of(&FIX) < 1.0);
+        assert!(is_trial || moved(&trace, at + 1..=at + 1) == 0, "{at} s");
+    }
     assert_eq!(
         trace.health[0].versions[2].guard.as_deref(),
         Some("serving")
@@ -180,7 +185,13 @@ mod long {
                 for start in [ONSET - 5, ONSET + 5, FIX.start] {
                     let job = Job { start, ..FIX };
                     let scenario = with_member(rate, &[job], &[Fault::new(R1, symptom, ONSET)]);
-                    assert!(promotes_a_fix(&scenario) <= 60);
+                    // A fault that shows only after the deployment keeps the build from home, but not from its users.
+                    let shows_at = ONSET + if symptom == Hangs { 20 } else { 0 };
+                    let seconds = match start > shows_at {
+                        true => promotes_a_fix(&scenario),
+                        false => ramp(&expect_of_v2(&scenario, 3)).unwrap(),
+                    };
+                    assert!(seconds <= 60);
                 }
             }
         }
