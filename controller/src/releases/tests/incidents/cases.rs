@@ -278,10 +278,9 @@ fn monitor_does_not_cost_a_quiet_service_its_home() {
 #[test]
 fn moves_beside_a_failing_home_keep_the_guarantees() {
     let seeds = [
-        // A flawed build is lowered from 100%, and home fails more.
-        1_260_028, // A hotfix asks for the canary, and home has scaled down.
-        1_230_076, // Home's errors grow past a half while a doubt holds the build.
-        1_230_075,
+        1_260_028, // A flawed build is lowered from 100%, and home fails more.
+        1_230_076, // A hotfix asks for the canary, and home has scaled down.
+        1_230_075, // Home's errors grow past a half while a doubt holds the build.
     ];
     assert_eq!(super::sweep(seeds.into_iter()).failed, [0; 0]);
 }

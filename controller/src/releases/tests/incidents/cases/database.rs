@@ -25,44 +25,44 @@ fn release(cap: Option<u8>, jobs: &[Job], faults: &[Fault]) -> Scenario {
     }
 }
 
+/// The build's queries take so long, and the pool has so many connections and this timeout.
+fn with_slow_query(job: Job, query_ms: u64, connections: usize, timeout_ms: u64) -> Scenario {
+    let mut scenario = release(None, &[job], &[Fault::new(R2, Slow(query_ms), 0)]);
+    scenario.services[0].servers.database = Some(Database {
+        connections,
+        timeout_ms,
+    });
+    scenario
+}
+
+/// Clients lose at most so many seconds' worth of requests.
+#[track_caller]
+fn expect_rollback(scenario: &Scenario, seconds: usize) {
+    let trace = expect(scenario, &[2], seconds * RATE as usize);
+    assert!(says(&trace, "harms something that both builds use"));
+}
+
 #[test]
 fn build_whose_query_fills_the_pool_is_rolled_back() {
     for cap in CAPS {
-        let mut scenario = release(cap, &[RELEASE], &[Fault::new(R2, Slow(3000), 0)]);
-        scenario.services[0].servers.database = Some(Database {
-            connections: 4,
-            timeout_ms: 1000,
-        });
-        let trace = expect(&scenario, &[2], 40 * RATE as usize);
-        assert!(says(&trace, "harms something that both builds use"));
+        let scenario = with_slow_query(RELEASE, 3000, 4, 1000);
+        expect_rollback(&Scenario { cap, ..scenario }, 40);
     }
 }
 
 /// The pool is full from the first step on, so that step is no reference for the second.
 #[test]
 fn hotfix_whose_query_fills_the_pool_is_rolled_back() {
-    let mut scenario = release(None, &[HOTFIX], &[Fault::new(R2, Slow(8000), 0)]);
-    scenario.services[0].servers.database = Some(Database {
-        connections: 6,
-        timeout_ms: 500,
-    });
-    let trace = expect(&scenario, &[2], 60 * RATE as usize);
-    assert!(says(&trace, "harms something that both builds use"));
+    expect_rollback(&with_slow_query(HOTFIX, 8000, 6, 500), 60);
 }
 
 /// Clients give up before the pool's timeout, so no request gets an error.
 #[test]
 fn build_that_makes_both_slots_hang_is_rolled_back() {
     for job in [RELEASE, HOTFIX] {
-        let mut scenario = release(None, &[job], &[Fault::new(R2, Slow(8000), 0)]);
-        let shop = &mut scenario.services[0];
-        shop.traffic.patience = 3;
-        shop.servers.database = Some(Database {
-            connections: 4,
-            timeout_ms: 5000,
-        });
-        let trace = expect(&scenario, &[2], 70 * RATE as usize);
-        assert!(says(&trace, "harms something that both builds use"));
+        let mut scenario = with_slow_query(job, 8000, 4, 5000);
+        scenario.services[0].traffic.patience = 3;
+        expect_rollback(&scenario, 70);
     }
 }
 
