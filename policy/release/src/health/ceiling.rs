@@ -12,6 +12,8 @@ const REST: [Millis; 2] = [Millis::from_secs(90), Millis::from_secs(240)];
 const OUTGROWN: f64 = 1.3;
 /// Nor does it when the other requests have fallen to this fraction, which is more than their usual variation.
 const PEAK_OVER: f64 = 0.6;
+/// The requests of a version are counted over this time.
+pub(super) const LOAD_WINDOW: Millis = Millis::from_secs(10);
 /// A latency shows room if it has lasted for this time at one share.
 pub(super) const RELIEF_WINDOW: Millis = Millis::from_secs(15);
 /// It must be back at this percentage of what it was without moved requests.

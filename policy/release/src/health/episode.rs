@@ -17,7 +17,7 @@ use ombre_plan::share::Share;
 use serde::{Deserialize, Serialize};
 
 use super::backlog::{self, Backlog};
-use super::ceiling::Load;
+use super::ceiling::{LOAD_WINDOW, Load};
 use super::fault::{Cause, Fault};
 use super::first_move;
 use super::moves::{Pair, Setback};
@@ -28,8 +28,6 @@ use super::throttle::{State, Throttle, rest_of};
 use super::tries::{HANG_TIMEOUT, MIN_ANSWERS, Progress, Reach, Try};
 use crate::duration::{Millis, Moment};
 
-/// The stable version's other requests are counted over this time.
-const LOAD_WINDOW: Millis = Millis::from_secs(10);
 /// After this time without a move, the stable version's failures are its own, and no longer a blip or a draining queue.
 const CATCH_UP: Millis = Millis::from_secs(45);
 /// Strain delays a step for at most this long, because steady errors of the stable version look the same.
@@ -249,8 +247,11 @@ impl Episode {
     fn resuming(mut self, mut throttle: Throttle, pair: Pair<'_>, now: Moment) -> Self {
         let waited = now.since(throttle.changed);
         self.reverts = self.reverts.max((waited >= CATCH_UP).into());
+        // A backlog shows at once, and can look like a ceiling then. A ceiling that has held for a while is real.
+        let lacks_room = throttle.is_full() && throttle.changed.since(self.began) >= CATCH_UP;
         // An overload would have drained by now.
         if waited >= CATCH_UP
+            && !lacks_room
             && self.backlog.is_none()
             && let Some(backlog) = Backlog::find(pair, now)
         {

@@ -4,6 +4,7 @@
 use ombre_plan::share::Share;
 
 use super::Health;
+use super::ceiling::LOAD_WINDOW;
 use super::fault::Cause;
 use super::moves::Pair;
 use super::stable_users::Baseline;
@@ -21,7 +22,6 @@ const ENOUGH_MOVED: u64 = 20;
 const HEAVY_FACTOR: f64 = 2.0;
 /// Any server has room for this many concurrent requests.
 const SPARE_WORKERS: f64 = 4.0;
-const LOAD_WINDOW: Millis = Millis::from_secs(10);
 
 /// Whether a few seconds of the whole move could fill a queue that then takes minutes to drain.
 pub(super) fn is_heavy(pair: Pair<'_>, baseline: Baseline, now: Moment) -> bool {

@@ -1,7 +1,7 @@
 //! The slow requests of v2 hold the connections of a database that home needs too.
 
-use super::super::scenario::{ApiTraffic, Database};
-use super::failovers::{lost_for_v2, standing};
+use super::super::scenario::{ApiTraffic, Database, Overload};
+use super::failovers::{limited, lost_for_v2, moved, standing};
 use super::*;
 
 const ONSET: u64 = 60;
@@ -36,6 +36,19 @@ fn is_cured(scenario: &Scenario, from: u64) -> Trace {
 fn move_is_kept_while_v2_holds_the_database() {
     let trace = is_cured(&sharing(35, 1000, 6000), ONSET + 20);
     assert!(!says(&trace, "is full"));
+}
+
+/// Home stops answering while requests of v2 end late, as it does in a backlog.
+#[test]
+fn home_that_was_full_gets_no_whole_move_when_it_fails() {
+    let faults = [
+        Fault::new(V2, Hangs, ONSET),
+        Fault::new(HOME, Errors(75), 200),
+    ];
+    let scenario = standing(8.0, ApiTraffic::at(16.0), &faults, 330);
+    let trace = expect(&limited(scenario, 12.0, Overload::Shed(429)), &[], 1000);
+    assert!(says(&trace, "home is full"));
+    assert!(moved(&trace, 220..) < 50);
 }
 
 mod long {
