@@ -93,6 +93,11 @@ impl Background {
         self.counts.requests >= KNOWN
     }
 
+    /// Whether it answers most requests, so that long polls cannot explain a silence.
+    pub(super) fn mostly_answers(&self) -> bool {
+        self.counts.answered() > self.counts.requests / 2
+    }
+
     pub(super) const fn counts(&self) -> &Counts {
         &self.counts
     }

@@ -133,10 +133,13 @@ impl Monitor {
     /// Its requests since their error ratio last changed, for up to a minute. `None` if it has had none.
     #[must_use]
     pub fn present(&self, now: Moment) -> Option<Sum> {
-        // Unless it is failing, its unanswered requests are long polls.
-        let errors = match self.health.failing() {
-            Some(_) => Counts::errors,
-            None => Counts::failures,
+        // After a failover, too few requests reach it for a verdict on its health.
+        let hangs = self.answers_nothing() && self.background.mostly_answers();
+        let errors = if hangs || self.health.failing().is_some() {
+            Counts::errors
+        } else {
+            // Its unanswered requests are long polls.
+            Counts::failures
         };
         let users = self.users.since(self.judged_since);
         let mut present = users

@@ -144,8 +144,8 @@ impl ServiceHealth {
         let candidate = self.spec.version(self.spec.candidate.as_ref()?)?;
         let monitor = self.monitor(&candidate.name)?;
         // A young candidate has no background that tells a hang from long polls, but the stable slot has.
-        let usual = self.monitor(&self.spec.stable)?.background.counts();
-        let hangs = monitor.answers_nothing() && usual.answered() > usual.requests / 2;
+        let usual = &self.monitor(&self.spec.stable)?.background;
+        let hangs = monitor.answers_nothing() && usual.mostly_answers();
         Some(MemberCandidate {
             build: candidate.build,
             is_failing: hangs || monitor.health().failing().is_some(),

@@ -139,7 +139,8 @@ fn examine(
         (first, Measure::Failed) if is_whole => earlier_failures(first, part.release.terms),
         (first, _) => first,
     };
-    let has_grown = stable.ratio() > settings.guards.relative.times * start.ratio();
+    let has_grown =
+        start.ratio() < OUTAGE && stable.ratio() > settings.guards.relative.times * start.ratio();
     let growth = has_grown
         .then(|| part.budget.level(stable, start))
         .flatten();
