@@ -11,6 +11,9 @@ use crate::machine::{Hold, Routing};
 use crate::table::Answer;
 use crate::tick::Side;
 
+/// A single error may be a stale connection.
+const MIN_ERRORS: u64 = 2;
+
 pub(super) fn standing(
     inputs: Inputs<'_>,
     schedule: &Schedule,
@@ -18,7 +21,7 @@ pub(super) fn standing(
     now: Moment,
 ) -> Standing {
     let Inputs { view, observed, .. } = inputs;
-    if is_held(inputs, holds) {
+    if is_held(inputs, holds) || fails_most(inputs, now) {
         return Standing::Held;
     }
     let table = observed.table();
@@ -49,6 +52,16 @@ pub(super) fn standing(
         (1.., _) if level == Level::Clear && are_routes_proven => Standing::Sound,
         _ => Standing::Doubtful,
     }
+}
+
+/// Whether it fails most of its newest requests, and the stable version has no fault of its own. If that fails too, no
+/// comparison objects, and a hotfix would have all users before a trial can show who is to blame.
+fn fails_most(inputs: Inputs<'_>, now: Moment) -> bool {
+    let own = inputs.observed.judge.candidate_lately(now, 2 * MIN_ERRORS);
+    own.errors >= MIN_ERRORS
+        && own.errors > own.requests / 2
+        && inputs.stable_fault().is_none()
+        && !inputs.view.terms.is_return
 }
 
 fn is_held(inputs: Inputs<'_>, holds: &[Hold]) -> bool {

@@ -56,6 +56,22 @@ fn hotfix_whose_query_fills_the_pool_is_rolled_back() {
     expect_rollback(&with_slow_query(HOTFIX, 8000, 6, 500), 60);
 }
 
+/// A step back from 100% would leave it enough users to keep the pool full. Its two trials take longer than the second
+/// guarantee allows.
+#[test]
+fn hotfix_that_fails_beside_a_full_pool_takes_no_step() {
+    for seed in 0..3 {
+        let mut scenario = with_slow_query(HOTFIX, 3000, 2, 1000);
+        let service = &mut scenario.services[0];
+        service.faults.push(Fault::new(R2, AllButRoot, 0));
+        service.traffic.rate = 8.0;
+        let trace = world::play(&Scenario { seed, ..scenario });
+        let shop = &trace.services[0];
+        assert_eq!(shop.exit_codes(), [2], "{trace}");
+        assert!(!says(&trace, "-> 100%") && shop.lost() <= 40 * 8, "{trace}");
+    }
+}
+
 /// Clients give up before the pool's timeout, so no request gets an error.
 #[test]
 fn build_that_makes_both_slots_hang_is_rolled_back() {
