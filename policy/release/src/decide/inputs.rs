@@ -140,9 +140,11 @@ impl<'a> Inputs<'a> {
         let has_hit_stable = |users: Sides<Count>| {
             users.stable.hits > 1 && SIMILAR * users.stable.ratio() >= users.candidate.ratio()
         };
+        // The versions meet a fault at different times if one has all users, or a trial has shown that it comes and goes.
+        let may_differ_by_time = view.share() == Share::FULL || view.release.has_lowered_in_vain();
         let is_shared = |finding: &Finding| match finding.measure {
             Measure::Above(latency) if latency < limit => false,
-            Measure::Failed | Measure::Above(_) if view.share() == Share::FULL => {
+            Measure::Failed | Measure::Above(_) if may_differ_by_time => {
                 let whole = finding.clone().within(Scope::All);
                 let is_hit = match finding.measure {
                     Measure::Failed => Answer::is_failure,
@@ -153,6 +155,8 @@ impl<'a> Inputs<'a> {
                 let users = observed.affected_users(view, &whole);
                 has_hit_stable(users.unwrap_or(requests))
             }
+            // Its trial is about to show who has caused the slowdown.
+            Measure::Above(_) if finding.level == Level::Test => finding.check == Check::Baseline,
             Measure::Failed | Measure::Above(_) => {
                 finding.check == Check::Baseline && finding.level == Level::Watch
             }
