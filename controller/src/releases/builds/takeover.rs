@@ -39,12 +39,7 @@ impl Engine {
         request: &AuthorizedRequest,
         cause: RollbackCause,
     ) -> Result<(), BuildError> {
-        let AuthorizedRequest {
-            service,
-            actor,
-            reason,
-            ..
-        } = request;
+        let AuthorizedRequest { service, actor, .. } = request;
         let (now, build) = (
             self.now(),
             request.request.command.build().unwrap_or_default(),
@@ -78,14 +73,8 @@ impl Engine {
         }
         let (_, slots) = self.slots(service)?;
         if cause == RollbackCause::Abandoned {
-            let step = self.step_jobs(service, &slots, Event::Leave(&request.request.owner));
-            self.store_step(service, &step, (actor, reason)).await?;
-            return Err(BuildError::NeedsOperator(sentences::not_taken_over(
-                service,
-                &slots,
-                self.release(service),
-                build,
-            )));
+            let text = sentences::not_taken_over(service, &slots, self.release(service), build);
+            return self.dismiss(request, &slots, text).await;
         }
         if !self.may_swap(service) {
             return Ok(());
@@ -176,14 +165,27 @@ impl Engine {
             .stable_trial(service)
             .and_then(|it| it.failing());
         let text = match (hotfix.failed, failing) {
-            (None, _) if hotfix.record.stalled => sentences::behind_stalled_hotfix(service, &slots),
+            _ if hotfix.record.stalled && !hotfix.is_out() => {
+                sentences::behind_stalled_hotfix(service, &slots)
+            }
             // A job that began after the failure is an operator's rerun.
             (Some(failed), Some(count)) if job.since <= failed => {
                 sentences::not_resumed(service, &slots, count)
             }
             _ => return Ok(()),
         };
-        let step = self.step_jobs(service, &slots, Event::Leave(owner));
+        self.dismiss(request, &slots, text).await
+    }
+
+    /// Takes the requesting job out of the queue, and fails it with a message for its operator.
+    async fn dismiss(
+        &mut self,
+        request: &AuthorizedRequest,
+        slots: &Slots,
+        text: String,
+    ) -> Result<(), BuildError> {
+        let service = &request.service;
+        let step = self.step_jobs(service, slots, Event::Leave(&request.request.owner));
         self.store_step(service, &step, (&request.actor, &request.reason))
             .await?;
         Err(BuildError::NeedsOperator(text))

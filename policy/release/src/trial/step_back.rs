@@ -174,14 +174,15 @@ impl StepBack {
             return;
         }
 
-        let is_silent = self.overall(observed).stable.all == 0;
-        let is_unreached = is_silent || self.comparisons.iter().any(|it| it.moved.trials == 0);
+        let lost = self.overall(observed).stable.lost();
+        let is_unreached =
+            lost.trials == 0 || self.comparisons.iter().any(|it| it.moved.trials == 0);
         let limit = if self.has_few_callers && is_unreached {
             NEARLY_ALL
         } else {
             HALF
         };
-        let may_hang = is_silent
+        let may_hang = lost.hits == lost.trials
             && !self.has_few_callers
             && now.since(self.since) < HANG_TIMEOUT
             && !self.may_extend(observed);

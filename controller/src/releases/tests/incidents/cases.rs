@@ -281,6 +281,8 @@ fn moves_beside_a_failing_home_keep_the_guarantees() {
         1_260_028, // A flawed build is lowered from 100%, and home fails more.
         1_230_076, // A hotfix asks for the canary, and home has scaled down.
         1_230_075, // Home's errors grow past a half while a doubt holds the build.
+        1_300_191, // A dead home begins to hang in the first second of a trial.
+        1_300_689, // A hotfix stalls on home after its rollback was reverted.
     ];
     assert_eq!(super::sweep(seeds.into_iter()).failed, [0; 0]);
 }
