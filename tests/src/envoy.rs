@@ -12,7 +12,7 @@ use anyhow::{Context, Result, bail, ensure};
 use ombre_plan::filter_kind::FilterKind;
 use ombre_plan::routing::LAST_KNOWN_FILE;
 
-use crate::poll::{SOON, eventually};
+use crate::poll::{SOON, START, eventually};
 use crate::ports::Port;
 use crate::process::{Group, Process};
 use crate::{binaries, client, http, module};
@@ -270,7 +270,7 @@ impl Envoy {
     /// # Errors
     /// When Envoy ends or is not ready in time.
     pub async fn ready(&mut self) -> Result<()> {
-        self.ready_within(SOON).await
+        self.ready_within(START).await
     }
 
     pub(crate) async fn ready_within(&mut self, deadline: Duration) -> Result<()> {

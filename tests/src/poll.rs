@@ -7,6 +7,8 @@ use anyhow::{Context, Result};
 /// The deadline for steps that take milliseconds on an idle machine. It is long, because a build may run
 /// on the same two cores.
 pub const SOON: Duration = Duration::from_secs(20);
+/// How long Envoy, a framework or Chromium may take to start on a busy machine.
+pub const START: Duration = Duration::from_secs(90);
 
 /// The pause between attempts grows with the time waited, so that long waits leave the processors to other tests.
 const SHORTEST_PAUSE: Duration = Duration::from_millis(5);

@@ -219,7 +219,7 @@ impl Gateway {
         let config = files.envoy(&controller)?;
         controller.healthy().await?;
         let mut envoy = settings.start_envoy(config, listeners, dir.path())?;
-        envoy.ready_within(LONG).await?;
+        envoy.ready().await?;
         let gateway = Self {
             envoy,
             controller,

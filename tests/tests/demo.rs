@@ -4,7 +4,7 @@ use std::process::Command;
 
 use anyhow::{Context, Result};
 use ombre_tests::binaries;
-use ombre_tests::poll::{SOON, eventually};
+use ombre_tests::poll::{START, eventually};
 use ombre_tests::process::Process;
 
 pub(crate) fn demo(dir: &tempfile::TempDir) -> Result<Command> {
@@ -19,7 +19,8 @@ pub(crate) fn demo(dir: &tempfile::TempDir) -> Result<Command> {
 }
 
 pub(crate) async fn printed_address(demo: &Process, label: &str) -> Result<String> {
-    eventually(3 * SOON, "the demo prints its addresses", async || {
+    // It starts Envoy, and waits for its first policy.
+    eventually(2 * START, "the demo prints its addresses", async || {
         let log = demo.log();
         let address = log.lines().find_map(|line| line.strip_prefix(label));
         Ok(address.context("it has not started")?.trim().to_owned())

@@ -10,11 +10,10 @@ use tempfile::TempDir;
 
 use super::application::Application;
 use super::config::{self, SERVICE};
-use super::site::START;
 use crate::binaries;
 use crate::controller::Controller;
 use crate::envoy::{Envoy, Listeners};
-use crate::poll::eventually;
+use crate::poll::{START, eventually};
 use crate::ports::Port;
 use crate::process::{Group, Process};
 use crate::promoter::Promoter;
@@ -70,7 +69,7 @@ impl Pool {
             _hosts: hosts,
             dir: temporary,
         };
-        pool.envoy.ready_within(START).await?;
+        pool.envoy.ready().await?;
         eventually(START, "every host has loaded its build", async || {
             let spare = pool.dir().join("canary-0.loaded");
             ensure!(pool.home_builds()? == ["r1"] && spare.exists());

@@ -21,13 +21,11 @@ use super::losses::Losses;
 use crate::cache::Cache;
 use crate::controller::Controller;
 use crate::envoy::{Envoy, Listeners};
-use crate::poll::{SOON, eventually};
+use crate::poll::{SOON, START, eventually};
 use crate::ports::Port;
 use crate::process::{Group, Process};
 use crate::promoter::Promoter;
 
-/// How long Envoy, a framework or Chromium may take to start on a busy machine.
-pub(super) const START: Duration = Duration::from_secs(90);
 /// Losses count for this long after the verdict, because open tabs and streams may still break.
 const AFTERMATH: Duration = Duration::from_secs(4);
 
@@ -143,7 +141,7 @@ impl Site {
             site.cdn = Some(Cache::nginx(site.address(), site.dir.path())?);
         }
         site.start_server("home", settings.stable).await?;
-        site.envoy.ready_within(START).await?;
+        site.envoy.ready().await?;
         if let Some(cdn) = &mut site.cdn {
             cdn.ready().await?;
         }

@@ -18,7 +18,7 @@ use super::api::{Api, items, text};
 use super::tools::run;
 use super::volumes;
 use crate::http;
-use crate::poll::{SOON, eventually};
+use crate::poll::{START, eventually};
 use crate::process::{Group, Process};
 
 /// A running pod. Dropping it kills it.
@@ -108,7 +108,7 @@ impl Pod {
 
     async fn ready(&mut self) -> Result<()> {
         let what = format!("{} is ready", self.sandbox.name);
-        let asked = eventually(SOON, &what, async || match self.process.ended()? {
+        let asked = eventually(START, &what, async || match self.process.ended()? {
             Some(_) => Ok(()),
             None => self.probe_readiness().await,
         })
