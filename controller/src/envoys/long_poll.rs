@@ -16,8 +16,9 @@ use crate::store::Freshness;
 
 /// How long a poll waits. The filter itself gives up after 45 s.
 pub const PATIENCE: Duration = Duration::from_secs(30);
-/// The same for a filter that is applying decisions, where there are several controllers. It reports the result once, to any
-/// of them, and that one may end before the leader knows it. The next poll says it again.
+/// The same for a filter that is applying decisions. It reports the result only once, and the next poll repeats a report that
+/// was lost. One of several controllers may exit before the leader has the report. And if a filter does not number its calls,
+/// this poll may arrive after the report, and overwrite it.
 const APPLYING: Duration = Duration::from_secs(2);
 
 /// What a filter asks for.
@@ -42,7 +43,7 @@ pub async fn wait(
     patience: Duration,
     mut stop: watch::Receiver<bool>,
 ) -> Option<PublishedDocument> {
-    let patience = match poll.is_applying && publisher.is_shared() {
+    let patience = match poll.is_applying {
         true => patience.min(APPLYING),
         false => patience,
     };
@@ -150,11 +151,13 @@ fn spread(longest: Duration) -> Duration {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::stores::unopened_postgres;
+    use crate::store::access::StoreAccess;
 
     #[tokio::test]
-    async fn poll_that_is_applying_ends_early_with_several_controllers() {
-        let publisher = Arc::new(Publisher::new(unopened_postgres().into(), Arc::default()));
+    async fn poll_that_is_applying_ends_early() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = StoreAccess::new(dir.path(), Arc::default());
+        let publisher = Arc::new(Publisher::new(store.into(), Arc::default()));
         let (_stop, stopped) = watch::channel(false);
         let ends = async |is_applying| {
             let poll = Poll {
