@@ -38,7 +38,7 @@ pub enum Rule {
     CandidateOut,
     /// The stable build, or one in its release group, has been out for 10 s, and the candidate is not.
     StableOut,
-    /// The candidate has all users but no successful request, or a doubt has held the move back to home for 3 min.
+    /// The candidate has all users but no successful request, or a doubt has held the move back to home for 3 min while the canary seems no worse.
     Hopeless,
     /// Reports or statistics are missing.
     NoEvidence,

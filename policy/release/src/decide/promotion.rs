@@ -49,7 +49,8 @@ pub(crate) fn is_unproven(inputs: Inputs<'_>, now: Moment) -> bool {
 }
 
 /// Whether it is withdrawn although no trigger has fired, because there is nothing to compare it with.
-pub(super) fn cannot_succeed(Inputs { view, observed, .. }: Inputs<'_>, now: Moment) -> bool {
+pub(super) fn cannot_succeed(inputs: Inputs<'_>, now: Moment) -> bool {
+    let Inputs { view, observed, .. } = inputs;
     let release = view.release;
     if !needs_proof(view, now) || release.stable_failed.is_some() {
         return false;
@@ -63,7 +64,10 @@ pub(super) fn cannot_succeed(Inputs { view, observed, .. }: Inputs<'_>, now: Mom
         let is_moving = view.share() > Share::ZERO
             && !release.is_failing_back()
             && release.phase.name() != PhaseName::Aborted;
-        return is_moving && is_doubtful && view.time_since_raise(now) >= RETURN_TIMEOUT;
+        return is_moving
+            && is_doubtful
+            && view.time_since_raise(now) >= RETURN_TIMEOUT
+            && !inputs.trials.faults.did_stable_seem_worse();
     }
     release.phase == Phase::Stable { share: Share::FULL }
         && ticks_since_raise(view, now) >= QUIET_TICKS

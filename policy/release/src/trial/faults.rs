@@ -1,11 +1,12 @@
 //! The faults of a candidate that has all users, and for how long the result of a step back stands for them.
 
+use super::step_back::seems_stable_worse;
 use crate::availability::Requests;
 use crate::checks;
 use crate::detect::attribution::Conclusion;
 use crate::diagnose::may_be_the_fix;
 use crate::duration::{Millis, Moment};
-use crate::finding::{Check, Count, Finding, Level, Measure, Scope};
+use crate::finding::{Check, Finding, Level, Measure, Scope};
 use crate::health::is_far_above;
 use crate::observe::{Observations, outage};
 use crate::tick::{Side, Sides};
@@ -48,8 +49,7 @@ struct StepBackResult {
     at: Moment,
     conclusion: Conclusion,
     scopes: Vec<Scope>,
-    /// The candidate's harmed requests at that time.
-    harmed: Count,
+    requests: Sides<Requests>,
 }
 
 impl Faults {
@@ -114,6 +114,13 @@ impl Faults {
         self.stable_worse_count > 0
     }
 
+    /// Whether it harmed far more of its requests in the last step back. That one ends as soon as the fault is known to be
+    /// shared, which can be too early to prove the difference.
+    pub(crate) fn did_stable_seem_worse(&self) -> bool {
+        let last = self.last.as_ref();
+        last.is_some_and(|it| seems_stable_worse(it.requests))
+    }
+
     /// How long the next step back lasts if both versions are still out. It doubles with each repetition.
     pub(super) fn extended_duration(&self) -> Millis {
         match self.shared_outage_count {
@@ -136,7 +143,8 @@ impl Faults {
     pub(super) fn are_shared_endpoints(&self, observed: &Observations) -> bool {
         self.current.iter().any(|it| it.scope != Scope::All)
             && self.covering_result(observed).is_some_and(|it| {
-                it.conclusion == Conclusion::SharedFault && it.harmed.ratio() < MAX_SHARED_RATIO
+                it.conclusion == Conclusion::SharedFault
+                    && it.requests.candidate.harmed().ratio() < MAX_SHARED_RATIO
             })
     }
 
@@ -216,7 +224,7 @@ impl Faults {
             at,
             conclusion,
             scopes,
-            harmed: overall.candidate.harmed(),
+            requests: overall,
         });
         if conclusion == Conclusion::StableWorse {
             self.stable_worse_count += 1;
@@ -242,7 +250,8 @@ impl Faults {
             .after(observed.ticked.before(RESULT_LIFETIME))
             .candidate
             .harmed();
-        let has_grown = is_far_above(harmed, 1.5 * result.harmed.ratio() + 0.1);
+        let before = result.requests.candidate.harmed();
+        let has_grown = is_far_above(harmed, 1.5 * before.ratio() + 0.1);
         (are_known && !has_grown).then_some(result)
     }
 }

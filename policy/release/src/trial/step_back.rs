@@ -335,7 +335,11 @@ pub(super) fn requests_around(began: Moment, observed: &Observations) -> Sides<R
 /// Whether the stable version clearly harms more of its requests.
 pub(super) fn is_stable_worse(requests: Sides<Requests>) -> bool {
     let (own, stable) = (requests.candidate.harmed(), requests.stable.harmed());
-    stable.hits >= 3
-        && own.ratio() < SIMILAR_RATIO * stable.ratio()
-        && contrast(stable.pair(), own.pair()) > MODERATE_EVIDENCE
+    seems_stable_worse(requests) && contrast(stable.pair(), own.pair()) > MODERATE_EVIDENCE
+}
+
+/// The same, although the requests may be too few to prove it.
+pub(super) fn seems_stable_worse(requests: Sides<Requests>) -> bool {
+    let (own, stable) = (requests.candidate.harmed(), requests.stable.harmed());
+    stable.hits >= 3 && own.ratio() < SIMILAR_RATIO * stable.ratio()
 }

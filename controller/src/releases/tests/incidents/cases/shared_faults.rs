@@ -145,6 +145,30 @@ mod long {
     }
 
     #[test]
+    fn stalled_return_is_not_withdrawn_to_a_worse_canary() {
+        let after = |seconds, fault| Fault {
+            onset: Onset::HomeDeployment(seconds),
+            ..fault
+        };
+        let faults = [
+            after(22, Fault::new(HOME, Errors(30), 0)),
+            after(39, Fault::new(CANARY, AllButRoot, 0)),
+        ];
+        let traffic = Traffic {
+            users: 5000,
+            open_pages: 20,
+            ..TRAFFIC
+        };
+        let scenario = Scenario {
+            seed: 0,
+            duration: 2000,
+            ..shop(traffic, &[RELEASE], &faults)
+        };
+        let trace = expect(&scenario, &[3], 4000);
+        assert!(says(&trace, "did no better in a trial") && !says(&trace, "withdrawn"));
+    }
+
+    #[test]
     fn users_leave_for_a_home_that_recovers_during_a_trial() {
         for symptom in [Dead, Hangs, Errors(75)] {
             for seconds in [70, 150, 200] {
