@@ -133,12 +133,12 @@ fn distribution_without_the_wasm_target_gets_its_own_advice() -> Result<()> {
 fn outdated_nextest_and_node_are_passed_over() -> Result<()> {
     let machine = Machine::new()?
         .with("cargo-nextest", "echo cargo-nextest 0.9.72")?
-        .with("node", "[ \"$1\" = --version ] && echo v18.19.0")?;
+        .with("node", "[ \"$1\" = --version ] && echo v22.22.3")?;
     machine.prints(&workspace(), "tests/find-nextest", "/.tools/cargo-nextest-")?;
     machine.prints(
         &workspace(),
         ". .ci/install.bash; use_node; node --version",
-        "v22.",
+        "v26.",
     )
 }
 
