@@ -29,8 +29,8 @@ fn build() -> Result<()> {
     }
     println!("cargo::rerun-if-env-changed=ROUTE_VERSION");
     let out = PathBuf::from(env::var_os("OUT_DIR").context("Cargo has set no OUT_DIR")?);
-    // In `target/debug/build/NAME/out`. The filter has a profile of its own, and so a folder and a lock of its own.
-    let target = out.ancestors().nth(4).unwrap_or(&out);
+    // In `target/debug/build/NAME/HASH/out`. The filter has a profile of its own, and so a folder and a lock of its own.
+    let target = out.ancestors().nth(5).unwrap_or(&out);
     let mut compile = Command::new("bash");
     compile.arg("../filter/compile-wasm").arg(target);
     // These are meant for the program.

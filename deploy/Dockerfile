@@ -1,6 +1,6 @@
 # An alternative to the image of `make release`. From the root of the repository:
 #   docker build --file deploy/Dockerfile --build-arg OMBRE_COMMIT=$(git rev-parse HEAD) --tag ombre:0.7.0 .
-FROM rust:1.95.0-bookworm AS build
+FROM rust:1.100.1-bookworm AS build
 WORKDIR /src
 COPY rust-toolchain.toml .
 RUN rustup toolchain install && rustup target add wasm32-wasip1

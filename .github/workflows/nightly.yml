@@ -19,7 +19,7 @@ jobs:
     # The scripts use Debian's packages, and some tests create network namespaces or containers. The Kubernetes
     # node needs a cgroup beside the container's.
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       options: --privileged --init --cgroupns=host
     steps:
       - uses: actions/checkout@v7

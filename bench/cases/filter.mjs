@@ -48,6 +48,7 @@ const sealed = readFileSync(policy);
 shared.set("ombre/policy", sealed);
 shared.set("ombre/latest", Buffer.concat([sealed.subarray(8, 16), Buffer.alloc(8)]));
 exports._initialize();
+exports.main?.(0, 0);
 exports.proxy_on_context_create(1, 0);
 exports.proxy_on_vm_start(1, 0);
 if (!exports.proxy_on_configure(1, 0)) throw new Error("the filter refuses its configuration");

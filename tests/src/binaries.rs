@@ -21,8 +21,8 @@ pub fn ombre() -> Result<PathBuf> {
         return Ok(path);
     }
     let own = std::env::current_exe().context("the path of this program is unknown")?;
-    // A test lies in `target/debug/deps`, a program in `target/debug`.
-    let beside = own.ancestors().skip(1).take(2).map(|dir| dir.join("ombre"));
+    // A test lies in `target/debug/build/NAME/HASH/out`, a program in `target/debug`.
+    let beside = own.ancestors().skip(1).take(5).map(|dir| dir.join("ombre"));
     let built = workspace().join("target/debug/ombre");
     beside
         .chain([built])

@@ -5,9 +5,9 @@ use std::path::Path;
 use std::sync::Arc;
 
 use anyhow::Result;
+use ombre_trust::crypto_provider;
 use reqwest::redirect::Policy;
 use reqwest::{Client, ClientBuilder};
-use rustls::crypto::ring::default_provider;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
 use rustls::{ClientConfig, RootCertStore};
@@ -41,7 +41,7 @@ pub fn trusting(authority: &str) -> Result<Client> {
 }
 
 fn builder(roots: RootCertStore) -> Result<ClientBuilder> {
-    let tls = ClientConfig::builder_with_provider(Arc::new(default_provider()))
+    let tls = ClientConfig::builder_with_provider(Arc::new(crypto_provider()))
         .with_safe_default_protocol_versions()?
         .with_root_certificates(roots)
         .with_no_client_auth();

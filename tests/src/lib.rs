@@ -47,3 +47,7 @@ pub mod tagging;
 pub mod test_ca;
 pub mod upstream;
 pub mod writes;
+
+// Only the tests use these, so Cargo would report them as unused.
+#[cfg(feature = "full")]
+use {jsonschema as _, walrus as _};

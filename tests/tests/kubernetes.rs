@@ -1,11 +1,5 @@
 //! ombre with a real Kubernetes API server and Helm.
 
-#![expect(
-    clippy::indexing_slicing,
-    clippy::unwrap_used,
-    reason = "a test that cannot go on must stop"
-)]
-
 mod argocd;
 mod candidates;
 mod chart;

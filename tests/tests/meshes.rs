@@ -1,10 +1,5 @@
 //! The output of `ombre init --for`, on the configurations that Istio and Envoy Gateway have made of it.
 
-#![expect(
-    clippy::indexing_slicing,
-    reason = "a test that cannot go on must stop"
-)]
-
 mod command;
 mod generated;
 mod real;

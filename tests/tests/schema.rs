@@ -1,7 +1,5 @@
 //! The JSON Schema of policy files accepts every good fixture, and refuses what parsing refuses. These tests are here so
 //! that `make test` need not build the validator.
-#![expect(clippy::expect_used, reason = "a test that cannot go on must stop")]
-
 use std::fs;
 use std::path::{Path, PathBuf};
 

@@ -124,7 +124,7 @@ impl Settings {
 impl Grant {
     fn check(&self, at: &Field<'_>) {
         for (at, host) in at.key("hosts").items(&self.hosts) {
-            if host != "*" && !is_domain(host.strip_prefix("*.").unwrap_or(host)) {
+            if host != "*" && !is_domain(host.trim_prefix("*.")) {
                 at.error(format!("`{host}` is not a host: write `shop.example.com`, `*.example.com` or `*`, in lower case and without a port"));
             }
         }

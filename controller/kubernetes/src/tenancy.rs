@@ -67,7 +67,7 @@ impl Tenant<'_> {
         }
         for (at, host) in at.items(hosts) {
             let lower = host.to_ascii_lowercase();
-            if !self.owns(lower.strip_suffix('.').unwrap_or(&lower)) {
+            if !self.owns(lower.trim_suffix('.')) {
                 let problem = format!("`{host}` does not belong to this namespace");
                 at.error(self.ungranted(&problem, "hosts"));
             }

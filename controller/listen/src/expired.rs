@@ -61,8 +61,8 @@ impl ExpiryRecorder {
     ) -> Option<()> {
         let end = Certificate::from_der(own)
             .ok()?
-            .tbs_certificate
-            .validity
+            .tbs_certificate()
+            .validity()
             .not_after;
         let last_second =
             Some(UnixTime::since_unix_epoch(end.to_unix_duration())).filter(|it| *it < now)?;

@@ -10,7 +10,7 @@ use ombre_trust::{KEY_TYPES, read_pem};
 use parking_lot::RwLock;
 use rustls::RootCertStore;
 use rustls::ServerConfig;
-use rustls::crypto::{CryptoProvider, ring};
+use rustls::crypto::CryptoProvider;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::server::WebPkiClientVerifier;
@@ -228,12 +228,12 @@ impl FileContents {
             .and_then(|der| Certificate::from_der(der).ok());
         let end = own.map(|own| CertificateEnd {
             path: files.cert.clone(),
-            since: own.tbs_certificate.validity.not_before.to_system_time(),
-            at: own.tbs_certificate.validity.not_after.to_system_time(),
+            since: own.tbs_certificate().validity().not_before.to_system_time(),
+            at: own.tbs_certificate().validity().not_after.to_system_time(),
         });
         let key = PrivateKeyDer::from_pem_slice(&self.key)
             .map_err(|_| TlsError::Content(files.key.clone(), "has no private key"))?;
-        let provider = Arc::new(ring::default_provider());
+        let provider = Arc::new(ombre_trust::crypto_provider());
         let supported = provider.key_provider.load_private_key(key.clone_key());
         supported.map_err(|_| TlsError::Key(files.key.clone()))?;
         let verifier = self.verifier(&files.clients, &provider)?;

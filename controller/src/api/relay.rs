@@ -38,7 +38,7 @@ async fn ask(app: &App, request: Request) -> Result<Response, ApiError> {
         )
     })?;
     let principal = parts.extensions.get::<Arc<Principal>>();
-    let asked = postcard::to_allocvec(&Asked {
+    let asked = postcard::to_vec(&Asked {
         method: parts.method.to_string(),
         uri: parts.uri.to_string(),
         headers: stored(&parts.headers, |name| HEADERS.contains(name)),

@@ -38,7 +38,7 @@ impl Copies<'_> {
         };
         let (from, named) = (self.source.locate(named), Path::new(named));
         let name = named.file_name().unwrap_or_default().to_string_lossy();
-        let stem = name.strip_prefix("ombre-").unwrap_or(&name);
+        let stem = name.trim_prefix("ombre-");
         let is_original = |bytes: Vec<u8>| bytes == output.text.as_bytes();
         if self.task == Task::Remove && fs::read(from.with_file_name(stem)).is_ok_and(is_original) {
             return Ok(named.with_file_name(stem).display().to_string());

@@ -76,7 +76,7 @@ impl Directory {
     /// A path from this directory, or an absolute one if the file lies elsewhere.
     pub(crate) fn relative(&self, path: &Path) -> PathBuf {
         let [path, own] = [path, &self.path.join(".")].map(|it| absolute(it).unwrap_or_default());
-        path.strip_prefix(own).unwrap_or(&path).to_owned()
+        path.trim_prefix(own).to_owned()
     }
 
     /// The same, but with `..` for a file elsewhere, so that it holds in another checkout.

@@ -68,7 +68,7 @@ impl Envoys {
         let mut reported: Vec<_> = envoys.map(|envoy| ReportedEnvoy::of(envoy, now)).collect();
         let encode = |envoys: &[ReportedEnvoy]| {
             let entries = Vec::from_iter(envoys.iter().map(|envoy| &envoy.entry));
-            postcard::to_allocvec(&(envoys, entries)).unwrap_or_default()
+            postcard::to_vec(&(envoys, entries)).unwrap_or_default()
         };
         let body = encode(&reported);
         for envoy in &mut reported {

@@ -80,7 +80,7 @@ async fn answer(store: Arc<StoreAccess>, router: Router, id: String, asked: Aske
         headers: stored(&parts.headers, |_| true),
         body: to_bytes(body, usize::MAX).await.unwrap_or_default().into(),
     };
-    if let Ok(answer) = postcard::to_allocvec(&answer) {
+    if let Ok(answer) = postcard::to_vec(&answer) {
         store.answer(id, answer).await;
     }
 }

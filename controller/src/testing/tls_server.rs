@@ -7,8 +7,8 @@ use std::sync::Arc;
 use axum::Router;
 use axum::serve::Listener;
 use ombre_tests::test_ca::TestCa;
+use ombre_trust::crypto_provider;
 use rustls::ServerConfig;
-use rustls::crypto::ring::default_provider;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use tempfile::TempDir;
@@ -37,7 +37,7 @@ impl TlsServer {
         let identity = ca.sign(&[name]).unwrap();
         let cert = CertificateDer::from_pem_slice(identity.cert.as_bytes()).unwrap();
         let key = PrivateKeyDer::from_pem_slice(identity.key.as_bytes()).unwrap();
-        let config = ServerConfig::builder_with_provider(Arc::new(default_provider()))
+        let config = ServerConfig::builder_with_provider(Arc::new(crypto_provider()))
             .with_safe_default_protocol_versions()
             .unwrap()
             .with_no_client_auth()

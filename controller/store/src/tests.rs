@@ -24,7 +24,9 @@ use crate::sqlite::FILE;
 /// TLS that trusts no server.
 pub(crate) fn tls() -> rustls::ClientConfig {
     let roots = rustls::RootCertStore::empty();
-    rustls::ClientConfig::builder()
+    rustls::ClientConfig::builder_with_provider(ombre_trust::crypto_provider().into())
+        .with_safe_default_protocol_versions()
+        .unwrap()
         .with_root_certificates(roots)
         .with_no_client_auth()
 }

@@ -7,7 +7,6 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{Resumption, verify_server_cert_signed_by_trust_anchor, verify_server_name};
-use rustls::crypto::ring::default_provider;
 use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature};
 use rustls::pki_types::pem::{self, PemObject};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
@@ -104,7 +103,7 @@ impl Authorities<'_> {
             Self::Only(file) => (RootCertStore::empty(), Some(file)),
         };
         let roots = file.map_or_else(|| Ok(system.clone()), |file| with_file(&system, file))?;
-        let provider = default_provider();
+        let provider = crate::crypto_provider();
         let verifier = Verifier {
             system,
             file: file.map(Path::to_owned),

@@ -158,7 +158,7 @@ impl Route {
         } else {
             ""
         };
-        let own = own.map(|own| format!("{}{suffix}", own.strip_suffix(suffix).unwrap_or(own)));
+        let own = own.map(|own| format!("{}{suffix}", own.trim_suffix(suffix)));
         let numbered = (index..).map(|number| format!("{NAME}-{prefix}{number}{suffix}"));
         let mut names = own.into_iter().chain(numbered);
         let name = names
@@ -175,7 +175,7 @@ impl Route {
         let Some(name) = self.rule_name(index) else {
             return;
         };
-        let own = name.strip_suffix(suffix).unwrap_or(name).to_owned();
+        let own = name.trim_suffix(suffix).to_owned();
         let number = own
             .strip_prefix("ombre-")
             .map(|rest| rest.trim_start_matches("grpc-"));
@@ -226,7 +226,7 @@ impl Route {
     /// The Service of the route's namespace that a host of Istio names. Istio completes only hosts without a dot.
     pub(crate) fn service_of<'h>(&self, host: &'h str, domain: &str) -> Option<&'h str> {
         let suffix = format!(".{}.svc.{domain}", self.namespace);
-        Some(host.strip_suffix(&suffix).unwrap_or(host)).filter(|name| !name.contains(['.', '*']))
+        Some(host.trim_suffix(&suffix)).filter(|name| !name.contains(['.', '*']))
     }
 }
 

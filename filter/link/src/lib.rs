@@ -9,9 +9,10 @@ use walrus::{Module, passes};
 
 /// What Envoy may call. A request causes five of them: its start, its headers, those of its response, each part of the
 /// response's body, and its end.
-const KEPT: [&str; 15] = [
+const KEPT: [&str; 16] = [
     "memory",
     "_initialize",
+    "main",
     "proxy_abi_version_0_2_1",
     "proxy_on_context_create",
     "proxy_on_vm_start",

@@ -51,11 +51,7 @@ impl SharedOutcomes {
 
     /// Tells all VMs where reports go. Call it while Envoy configures, because creating a key is not atomic.
     pub fn connect(memory: &impl SharedMemory, uplink: &Uplink) {
-        memory.write(
-            UPLINK,
-            &postcard::to_allocvec(uplink).unwrap_or_default(),
-            None,
-        );
+        memory.write(UPLINK, &postcard::to_vec(uplink).unwrap_or_default(), None);
         memory.create(OUTBOX);
         memory.create(TRAFFIC_OUTBOX);
         memory.create(CHAINS_OUTBOX);

@@ -4,10 +4,16 @@
 //! A policy document also carries the decisions in effect, so both are published under one lock. A worker with a
 //! new plan and no decisions for it could route to a failed version, or accept frozen writes.
 
+use std::convert::Infallible;
+
+use postcard::{DeserializerError, UnexpectedEnd};
 use serde::{Deserialize, Serialize};
 
 use crate::document::DocumentError;
 use crate::share::Share;
+
+/// Why a part of a document's body cannot be read.
+pub(crate) type DecodeError = DeserializerError<UnexpectedEnd, Infallible>;
 
 /// The decisions for one plan, one entry per service. A missing entry decides nothing.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -93,8 +99,8 @@ impl DecisionTable {
     /// The body of a decisions document.
     pub fn encode(&self) -> Vec<u8> {
         let encoded = match self.diversions().as_slice() {
-            [] => postcard::to_allocvec(self),
-            diversions => postcard::to_allocvec(&(self, diversions)),
+            [] => postcard::to_vec(self),
+            diversions => postcard::to_vec(&(self, diversions)),
         };
         // Writing plain data to memory cannot fail.
         encoded.unwrap_or_default()
@@ -110,7 +116,7 @@ impl DecisionTable {
             table.take_diversions(rest)?;
             Ok(table)
         };
-        decode().map_err(|_: postcard::Error| DocumentError::Body)
+        decode().map_err(|_: DecodeError| DocumentError::Body)
     }
 
     /// The section with the diversions, each with the number of its service.
@@ -122,7 +128,7 @@ impl DecisionTable {
     }
 
     /// Reads that section, if there is one, and returns what follows it.
-    pub(crate) fn take_diversions<'b>(&mut self, bytes: &'b [u8]) -> postcard::Result<&'b [u8]> {
+    pub(crate) fn take_diversions<'b>(&mut self, bytes: &'b [u8]) -> Result<&'b [u8], DecodeError> {
         if bytes.is_empty() {
             return Ok(bytes);
         }

@@ -173,9 +173,9 @@ mod tests {
         assert_eq!(serde_json::to_string(&quarter).unwrap(), "25");
         assert_eq!(format!("{half} {quarter}"), "0.5% 25%");
         assert!(serde_json::from_str::<Share>("101").is_err());
-        let bytes = postcard::to_allocvec(&half).unwrap();
+        let bytes = postcard::to_vec(&half).unwrap();
         assert_eq!(postcard::from_bytes::<u32>(&bytes).unwrap(), 500);
-        let too_many = postcard::to_allocvec(&(SLOTS + 1)).unwrap();
+        let too_many = postcard::to_vec(&(SLOTS + 1)).unwrap();
         assert!(postcard::from_bytes::<Share>(&too_many).is_err());
     }
 
@@ -192,7 +192,7 @@ mod tests {
                 prop_assert_eq!(Share::percent(share.as_percent()), Ok(share));
                 let text = serde_json::to_string(&share).unwrap();
                 prop_assert_eq!(serde_json::from_str::<Share>(&text).unwrap(), share);
-                let bytes = postcard::to_allocvec(&share).unwrap();
+                let bytes = postcard::to_vec(&share).unwrap();
                 prop_assert_eq!(postcard::from_bytes::<Share>(&bytes).unwrap(), share);
             }
         }

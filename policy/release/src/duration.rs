@@ -256,7 +256,7 @@ mod tests {
 
     #[test]
     fn binary_formats_carry_the_number() {
-        let bytes = postcard::to_allocvec(&Millis::from_secs(1)).unwrap();
+        let bytes = postcard::to_vec(&Millis::from_secs(1)).unwrap();
         assert_eq!(postcard::from_bytes::<Millis>(&bytes).unwrap().get(), 1000);
         assert_eq!(
             serde_json::to_string(&Millis::from_secs(90)).unwrap(),

@@ -23,7 +23,7 @@ pub(super) fn start(envoy: SocketAddr, controller: &Controller) -> Result<()> {
     tokio::spawn(async move {
         let mut ticks = interval(PACE);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
-        for number in 0_u64.. {
+        for number in 0..u64::MAX {
             ticks.tick().await;
             let post = client.post(&events).bearer_auth(&token);
             // A shopper who meets an error leaves.

@@ -43,7 +43,7 @@ impl V2Clients {
         tokio::spawn(async move {
             let mut ticks = interval(Duration::from_secs(1) / RATE);
             ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
-            for number in 0_u64.. {
+            for number in 0..u64::MAX {
                 ticks.tick().await;
                 if number.is_multiple_of(u64::from(RATE)) {
                     clients.begin_second();

@@ -1,9 +1,4 @@
 //! What the results count, against what the users did.
-#![expect(
-    clippy::indexing_slicing,
-    reason = "a test that cannot go on must stop"
-)]
-
 use std::fs::{self, File};
 
 use anyhow::{Result, ensure};

@@ -1,10 +1,5 @@
 //! Adopting ombre moves no request: real Envoys before and after `ombre init`, with random filter chains and route tables.
 
-#![expect(
-    clippy::indexing_slicing,
-    reason = "a test that cannot go on must stop"
-)]
-
 mod clients;
 pub(crate) mod dice;
 pub(crate) mod filters;

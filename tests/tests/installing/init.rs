@@ -1,10 +1,5 @@
 //! `ombre init` on a user's files, and the real Envoy on what it writes.
 
-#![expect(
-    clippy::indexing_slicing,
-    reason = "a test that cannot go on must stop"
-)]
-
 mod api_version;
 mod canary;
 mod cap;

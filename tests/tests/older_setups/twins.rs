@@ -1,10 +1,5 @@
 //! One filter entry with twin routes, as in `envoy/twins.yaml`.
 
-#![expect(
-    clippy::indexing_slicing,
-    reason = "a test that cannot go on must stop"
-)]
-
 pub(crate) mod crashes;
 mod updates;
 

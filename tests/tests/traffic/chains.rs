@@ -1,10 +1,5 @@
 //! Services that call each other through Envoy: frontend, orders and payments, each with the policy of
 //! `ombre init --canary`. Their upstreams forward nothing but `baggage`. The chains of one test share an Envoy.
-#![expect(
-    clippy::indexing_slicing,
-    reason = "a test that cannot go on must stop"
-)]
-
 mod blame;
 mod keys;
 mod users;

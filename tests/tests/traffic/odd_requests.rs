@@ -1,11 +1,5 @@
 //! Odd but legal requests through a real Envoy, under random policies. An interpreter that was written from the reference
 //! says what the upstream has to see: it shares no code with the filter.
-#![expect(
-    clippy::expect_used,
-    clippy::indexing_slicing,
-    reason = "a test that cannot go on must stop"
-)]
-
 #[path = "../../../policy/language/tests/agreement/audience.rs"]
 mod audience;
 #[path = "../../../policy/language/tests/agreement/interpreter.rs"]

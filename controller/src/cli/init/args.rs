@@ -32,8 +32,10 @@ pub struct InitArgs {
     /// file or a directory of them instead, or `-` for standard input.
     #[arg(
         default_value = ".",
-        default_value_if("mesh", ArgPredicate::IsPresent, None),
-        default_value_if("envoy_config", ArgPredicate::IsPresent, None)
+        default_value_ifs([
+            ("mesh", ArgPredicate::IsPresent, None),
+            ("envoy_config", ArgPredicate::IsPresent, None),
+        ])
     )]
     pub directory: Option<PathBuf>,
     /// The socket through which Envoy reaches the controller. Defaults to `ombre-run/delivery.sock` in the output

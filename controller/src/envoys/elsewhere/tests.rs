@@ -51,11 +51,7 @@ fn leader_learns_of_crashed_workers_unless_the_report_is_of_an_earlier_release()
     assert_eq!(leader.list()[0].entry.crashed_workers, 2);
 
     let earlier: Vec<ReportedEnvoy> = postcard::from_bytes(&other.report().body).unwrap();
-    assert!(leader.hear(
-        "b",
-        &postcard::to_allocvec(&earlier).unwrap(),
-        Instant::now()
-    ));
+    assert!(leader.hear("b", &postcard::to_vec(&earlier).unwrap(), Instant::now()));
     assert_eq!(leader.list()[0].entry, EntryReport::default());
 }
 

@@ -45,7 +45,7 @@ impl OutcomeInbox {
     /// Empties it, for the leader. The result is empty if there was nothing.
     pub(crate) fn news(&self) -> Vec<u8> {
         let reports = self.take().map(Report::encode);
-        let framed = reports.filter_map(|report| postcard::to_allocvec(&report).ok());
+        let framed = reports.filter_map(|report| postcard::to_vec(&report).ok());
         framed.flatten().collect()
     }
 

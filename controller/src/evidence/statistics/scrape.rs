@@ -12,7 +12,7 @@ use crate::policies::hosts::EnvoyHosts;
 
 /// The name of a cluster in Envoy's statistics.
 pub(crate) fn stat_name(cluster: &str) -> String {
-    let name = cluster.strip_suffix('.').unwrap_or(cluster);
+    let name = cluster.trim_suffix('.');
     match name.contains(':') {
         true => name
             .replace("://", "_")

@@ -35,7 +35,7 @@ impl<C: PolicyCheck, S: PolicySource> Loader<C, S> {
                 Ok(proposal) => self.judge(proposal).await?,
                 Err(_) => Verdict::Refused("the leader runs a different ombre version".to_owned()),
             };
-            let answer = postcard::to_allocvec(&verdict).unwrap_or_default();
+            let answer = postcard::to_vec(&verdict).unwrap_or_default();
             self.publisher.store().answer(id, answer).await;
         }
         // The files of this machine may have missed it.

@@ -87,7 +87,7 @@ impl PolicySource for FileSource {
         if selection.loaded.is_none() || proposal.is_in_force() {
             return false;
         }
-        let body = postcard::to_allocvec(&proposal).unwrap_or_default();
+        let body = postcard::to_vec(&proposal).unwrap_or_default();
         let store = self.publisher.store();
         let answer = tokio::select! {
             answer = store.ask_leader(Question::Policy, body) => answer,

@@ -67,7 +67,7 @@ impl Point {
     }
 
     pub(super) fn encode(&self) -> Option<Vec<u8>> {
-        postcard::to_allocvec(self).ok()
+        postcard::to_vec(self).ok()
     }
 }
 

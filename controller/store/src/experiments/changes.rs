@@ -63,7 +63,7 @@ pub(super) fn leave_gap(change: &Transaction<'_>, run: i64) -> SqlResult<()> {
 
 fn append(change: &Transaction<'_>, run: i64, previous: &Previous) -> SqlResult<()> {
     let position = latest(change, run)?.0 + previous.len().max(1) as i64;
-    let bytes = postcard::to_allocvec(previous).unwrap_or_default();
+    let bytes = postcard::to_vec(previous).unwrap_or_default();
     change.execute(
         "INSERT INTO experiment_changes VALUES (?1, ?2, ?3)",
         &[&run, &position, &bytes],

@@ -173,7 +173,7 @@ fn split(url: &str) -> Result<(&str, String, &str), PostgresAddressError> {
     let (scheme, rest) = parts.ok_or_else(|| unreadable("it does not begin with `postgres://`"))?;
     let (credentials, rest) = rest.split_once('@').unwrap_or(("", rest));
     let (hosts, query) = rest.split_at(rest.find('?').unwrap_or(rest.len()));
-    let server = url.strip_suffix(query).unwrap_or(url);
+    let server = url.trim_suffix(query);
     // A part of the password would be taken for the host or the user, and appear in messages.
     if credentials.contains('?') || credentials.contains(':') && rest.contains('@') {
         return Err(unreadable(

@@ -6,6 +6,6 @@ use super::is_name;
 #[deprecated = "a service with `bind` needs no hosts"]
 pub fn policy_host(domain: &str) -> Option<String> {
     let host = domain.split(':').next()?.trim_end_matches('.');
-    let mut labels = host.strip_prefix("*.").unwrap_or(host).split('.');
+    let mut labels = host.trim_prefix("*.").split('.');
     (host.len() <= 253 && labels.all(is_name)).then(|| host.to_ascii_lowercase())
 }

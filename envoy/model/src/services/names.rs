@@ -67,7 +67,7 @@ const fn is_separator(character: char) -> bool {
 
 /// A long name keeps its end, where meshes have the service.
 pub(super) fn as_name(text: &str) -> String {
-    let text = text.strip_suffix(".svc.cluster.local").unwrap_or(text);
+    let text = text.trim_suffix(".svc.cluster.local");
     let end = text.chars().skip(text.len().saturating_sub(LONGEST_NAME));
     let name = end.map(|it| {
         if is_separator(it) && !"_.".contains(it) {

@@ -121,7 +121,7 @@ fn pattern_of_a_uuid_is_small() {
 #[test]
 fn patterns_survive_postcard() {
     let pattern = compile("v[0-9]+").unwrap();
-    let bytes = postcard::to_allocvec(&pattern).unwrap();
+    let bytes = postcard::to_vec(&pattern).unwrap();
     assert_eq!(postcard::from_bytes::<Pattern>(&bytes).unwrap(), pattern);
     assert!(postcard::from_bytes::<Pattern>(b"\x03abc").is_err());
 }

@@ -37,5 +37,5 @@ fn entry(key: &str, value: &[u8]) -> Vec<u8> {
 
 /// Postcard writes a slice as protobuf does: its length as a varint, then its bytes.
 fn field(number: u64, content: &[u8]) -> Vec<u8> {
-    postcard::to_allocvec(&(number << 3 | 2, content)).unwrap_or_default()
+    postcard::to_vec(&(number << 3 | 2, content)).unwrap_or_default()
 }

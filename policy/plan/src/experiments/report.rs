@@ -40,7 +40,7 @@ impl ObservationReport {
     /// Its bytes.
     pub fn encode(&self) -> Vec<u8> {
         // Writing plain data to memory cannot fail.
-        let body = postcard::to_allocvec(self).unwrap_or_default();
+        let body = postcard::to_vec(self).unwrap_or_default();
         [MAGIC, &[FORMAT], &body].concat()
     }
 

@@ -216,9 +216,9 @@ impl Batch {
     pub(super) fn encode_as(&self, format: Format, bytes: &mut Vec<u8>) {
         for version in &self.versions {
             // Writing plain data to memory cannot fail.
-            bytes.extend(postcard::to_allocvec(version).unwrap_or_default());
+            bytes.extend(postcard::to_vec(version).unwrap_or_default());
             if format >= Format::Detailed {
-                bytes.extend(postcard::to_allocvec(&version.tally.details).unwrap_or_default());
+                bytes.extend(postcard::to_vec(&version.tally.details).unwrap_or_default());
             }
         }
     }

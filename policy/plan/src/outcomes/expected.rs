@@ -420,10 +420,10 @@ mod tests {
             ("GET /api/** only 426", "only/api/**"),
         ] {
             let change: ExpectedChange = text.parse().unwrap();
-            let bytes = postcard::to_allocvec(&change).unwrap();
+            let bytes = postcard::to_vec(&change).unwrap();
             assert_eq!(
                 bytes,
-                postcard::to_allocvec(&(Some("GET"), path, Some(426_u16))).unwrap()
+                postcard::to_vec(&(Some("GET"), path, Some(426_u16))).unwrap()
             );
             assert_eq!(
                 postcard::from_bytes::<ExpectedChange>(&bytes)
@@ -440,7 +440,7 @@ mod tests {
         let key = rules.key(b"total");
         for text in ["field total".to_owned(), format!("field {key:#010x}")] {
             let changes = ExpectedChange::parse_lines(&text).unwrap();
-            let bytes = postcard::to_allocvec(&changes[0]).unwrap();
+            let bytes = postcard::to_vec(&changes[0]).unwrap();
             let change: ExpectedChange = postcard::from_bytes(&bytes).unwrap();
             assert_eq!((change.to_string(), change.key(&rules)), (text, Some(key)));
             assert!(!change.covers(b"field", b"total", Ending::Ok, 200));

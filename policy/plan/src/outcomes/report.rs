@@ -91,9 +91,9 @@ impl Report {
         };
         let mut bytes = [MAGIC, &[format as u8]].concat();
         // Writing plain data to memory cannot fail.
-        bytes.extend(postcard::to_allocvec(&self.head).unwrap_or_default());
+        bytes.extend(postcard::to_vec(&self.head).unwrap_or_default());
         if format >= Format::Detailed {
-            bytes.extend(postcard::to_allocvec(&self.batch.zone).unwrap_or_default());
+            bytes.extend(postcard::to_vec(&self.batch.zone).unwrap_or_default());
         }
         if let Some(traffic) = &mut self.batch.traffic {
             let before = bytes.len();

@@ -216,7 +216,7 @@ impl Traffic {
     /// Appends its bytes. The bytes of several in a row are those of their sum.
     pub fn encode_into(&self, bytes: &mut Vec<u8>) {
         // Writing plain data to memory cannot fail.
-        bytes.extend(postcard::to_allocvec(self).unwrap_or_default());
+        bytes.extend(postcard::to_vec(self).unwrap_or_default());
     }
 
     /// Adds what [`Self::encode_into`] wrote, up to any damage.

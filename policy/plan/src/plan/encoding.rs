@@ -6,7 +6,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::{Bindings, Plan, ServiceExtension};
-use crate::decisions::DecisionTable;
+use crate::decisions::{DecisionTable, DecodeError};
 use crate::document::DocumentError;
 use crate::probe::ProbeOptions;
 use crate::targeting::{Matcher, Targeting};
@@ -235,7 +235,7 @@ impl Plan {
             plan.collect_token_headers();
             Ok((plan, decisions))
         };
-        decode().map_err(|_: postcard::Error| DocumentError::Body)
+        decode().map_err(|_: DecodeError| DocumentError::Body)
     }
 
     fn first_section(&self) -> FirstSection<&Bindings> {
@@ -281,7 +281,7 @@ impl Plan {
 
 fn encoded(section: &impl Serialize) -> Vec<u8> {
     // Writing plain data to memory cannot fail.
-    postcard::to_allocvec(section).unwrap_or_default()
+    postcard::to_vec(section).unwrap_or_default()
 }
 
 impl Audiences {

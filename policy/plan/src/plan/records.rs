@@ -42,7 +42,7 @@ mod tests {
     #[test]
     fn records_are_read_back_and_other_sizes_rejected() {
         let table = Table(vec![[1, u32::MAX, 3, 4], [5; 4]]);
-        let bytes = postcard::to_allocvec(&table).unwrap();
+        let bytes = postcard::to_vec(&table).unwrap();
         assert_eq!(bytes.len(), 33, "the length and 32 bytes");
         assert_eq!(postcard::from_bytes(&bytes), Ok(table));
         for length in [31, 28] {

@@ -147,7 +147,7 @@ mod tests {
     fn query_is_not_stored() {
         for (url, has_call) in [("/up?key=s3cret", false), ("/up", true)] {
             let check = ReadyCheck::of_url(url, Some("b1")).unwrap();
-            let stored = postcard::to_allocvec(&check).unwrap();
+            let stored = postcard::to_vec(&check).unwrap();
             assert!(!String::from_utf8_lossy(&stored).contains("s3cret"));
             let restored: ReadyCheck = postcard::from_bytes(&stored).unwrap();
             assert_eq!(restored.call().is_some(), has_call, "{url}");

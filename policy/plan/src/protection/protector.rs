@@ -79,7 +79,7 @@ struct Watch {
 impl SharedState {
     /// For a store of bytes.
     pub fn encode(&self) -> Vec<u8> {
-        postcard::to_allocvec(self).unwrap_or_default()
+        postcard::to_vec(self).unwrap_or_default()
     }
 
     /// Anything unreadable is a closed breaker.

@@ -272,7 +272,7 @@ mod tests {
         {
             let mut bytes = Bytes::default();
             bytes.reason(reason);
-            assert_eq!(Ok(bytes.0), postcard::to_allocvec(&reason), "{reason:?}");
+            assert_eq!(Ok(bytes.0), postcard::to_vec(&reason), "{reason:?}");
         }
     }
 
@@ -281,13 +281,13 @@ mod tests {
         for number in [0, 127, 128, 16_384, u32::MAX] {
             let mut bytes = Bytes::default();
             bytes.optional(Some(number), Bytes::number);
-            assert_eq!(Ok(bytes.0), postcard::to_allocvec(&Some(number)));
+            assert_eq!(Ok(bytes.0), postcard::to_vec(&Some(number)));
         }
         let long = "x".repeat(300);
         let mut bytes = Bytes::default();
         bytes.optional(Some(long.as_str()), Bytes::text);
         bytes.optional(None, Bytes::text);
         let expected = (Some(&long), None::<u32>);
-        assert_eq!(Ok(bytes.0), postcard::to_allocvec(&expected));
+        assert_eq!(Ok(bytes.0), postcard::to_vec(&expected));
     }
 }

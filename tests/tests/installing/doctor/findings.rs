@@ -1,11 +1,5 @@
 //! Findings about specifiers, twins and audiences. Where a client can see the fault, the test shows it too.
 
-#![expect(
-    clippy::expect_used,
-    clippy::indexing_slicing,
-    reason = "a test that cannot go on must stop"
-)]
-
 use anyhow::{Result, ensure};
 use ombre_tests::client::Ask;
 use ombre_tests::envoy::{Example, SECRET};

@@ -29,7 +29,7 @@ pub(super) fn policy(weight: u32, hold: &str) -> String {
 /// A hundred requests a second, of as many users, who give up after half a second.
 pub(crate) async fn impatient_users(address: SocketAddr) {
     let (mut clients, mut pace) = (JoinSet::new(), tokio::time::interval(PACE / 2));
-    for user in 0_u64.. {
+    for user in 0..u64::MAX {
         pace.tick().await;
         while clients.try_join_next().is_some() {}
         let ask = Ask::get("/shop/a").header("x-user-id", user.to_string());

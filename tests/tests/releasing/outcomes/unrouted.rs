@@ -1,10 +1,5 @@
 //! A candidate that Envoy does not route to: v3 is in the policy, and Envoy's routes are as they were.
 
-#![expect(
-    clippy::indexing_slicing,
-    reason = "a test that cannot go on must stop"
-)]
-
 use anyhow::{Result, ensure};
 use ombre_tests::client::Ask;
 use ombre_tests::envoy::{Example, SECRET};

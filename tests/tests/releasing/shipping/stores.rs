@@ -26,7 +26,7 @@ async fn keeps_writes(
     let last = acknowledged.values().copied().max();
     let before = acknowledged.len();
     let writes = async {
-        for revision in last.unwrap_or_default() + 100.. {
+        for revision in last.unwrap_or_default() + 100..u64::MAX {
             let id = if revision % 2 == 0 {
                 revision % BUSY_ORDERS
             } else {

@@ -42,7 +42,7 @@ impl PushedStatistics {
                 },
                 age: now.saturating_duration_since(envoy.arrived),
             };
-            let bytes = postcard::to_allocvec(&forwarded).unwrap_or_default();
+            let bytes = postcard::to_vec(&forwarded).unwrap_or_default();
             if news.len() + bytes.len() > MOST {
                 break;
             }

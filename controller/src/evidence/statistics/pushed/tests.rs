@@ -258,7 +258,7 @@ fn forwarded_statistics_keep_their_format() {
         ([9, 0, 0], Duration::ZERO)
     );
     earlier.1.5.clear();
-    let news = postcard::to_allocvec(&earlier).unwrap();
+    let news = postcard::to_vec(&earlier).unwrap();
     assert!(
         leader
             .statistics

@@ -86,8 +86,7 @@ fn requests_of_one_user_share_only_the_issuer() {
 #[test]
 fn largest_context_fits() {
     let most = u32::MAX;
-    let pin =
-        postcard::to_allocvec(&(most, most, Some(most), Some((most, most)), Some(most))).unwrap();
+    let pin = postcard::to_vec(&(most, most, Some(most), Some((most, most)), Some(most))).unwrap();
     let facts = ContextFacts {
         pin: Some(postcard::from_bytes(&pin).unwrap()),
         cookie: Some(MintedCookie::New),

@@ -47,7 +47,7 @@ impl Batch {
         let mut bodies = std::mem::take(&mut self.bodies);
         share_room(&mut bodies, MOST_REPORTED);
         // Writing plain data to memory cannot fail.
-        (!bodies.is_empty()).then(|| postcard::to_allocvec(&bodies).unwrap_or_default())
+        (!bodies.is_empty()).then(|| postcard::to_vec(&bodies).unwrap_or_default())
     }
 
     /// Adds what [`Self::take_encoded_bodies`] returned, up to any damage.

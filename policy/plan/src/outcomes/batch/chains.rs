@@ -131,7 +131,7 @@ impl ChainCounts {
 
     pub(in crate::outcomes) fn encode(self) -> Vec<u8> {
         // Writing plain data to memory cannot fail.
-        postcard::to_allocvec(&(
+        postcard::to_vec(&(
             self.contexts,
             encode_lanes(self.lanes),
             encode_lanes(self.moved),
