@@ -845,7 +845,7 @@ fn strangers_move_no_release() {
 
 #[test]
 fn command_line_says_which_token_is_missing() {
-    let dir = dir_with(&[("policy.yaml", POLICY), ("wrong", "ombre_wrong")]);
+    let dir = dir_with(&[("policy.yaml", POLICY), ("wrong", "ombre_wröng")]);
     let serving = Serving::start(dir.path());
     let controller = format!("http://{}", serving.address);
     let status = |args: &[&str]| {

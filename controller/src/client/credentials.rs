@@ -156,7 +156,7 @@ impl Credential {
         if let Some(renewed) = renewed {
             *secret = renewed;
         }
-        let mut value = HeaderValue::try_from(format!("Bearer {secret}"))
+        let mut value = HeaderValue::from_bytes(format!("Bearer {secret}").as_bytes())
             .with_context(|| format!("{source} has no token"))?;
         value.set_sensitive(true);
         Ok(Some(value))

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use ombre_language::text;
-use reqwest::header::{HeaderName, HeaderValue};
+use reqwest::header::{AUTHORIZATION, HeaderName, HeaderValue};
 use reqwest::{Client, RequestBuilder, Response, Url};
 
 use crate::http_clients::Clients;
@@ -40,6 +40,8 @@ pub(crate) enum RequestError {
     File(String, #[source] io::Error),
     #[error("`{0}` has a line that is not a header: write `Name: value`")]
     Header(String),
+    #[error("the token in `{0}` has a control character: remove it")]
+    Token(String),
     #[error(transparent)]
     Transport(#[from] BodyError),
 }
@@ -75,7 +77,11 @@ impl Prometheus {
             headers,
         } = &self.files;
         if let Some(path) = token {
-            request = request.bearer_auth(read(path, text::token).await?);
+            let token = read(path, text::token).await?;
+            request = match secret(&format!("Bearer {token}")) {
+                Some(value) => request.header(AUTHORIZATION, value),
+                None => return Err(RequestError::Token(path.display().to_string())),
+            };
         }
         if let Some(path) = password {
             let both = read(path, text::password).await?;
@@ -111,7 +117,12 @@ async fn read<E: Into<io::Error>>(
 
 fn header(line: &str) -> Option<(HeaderName, HeaderValue)> {
     let (name, value) = line.split_once(':')?;
-    let mut value: HeaderValue = value.trim().parse().ok()?;
+    Some((name.trim().parse().ok()?, secret(value.trim())?))
+}
+
+/// A header value that no log shows. It need not be ASCII.
+fn secret(text: &str) -> Option<HeaderValue> {
+    let mut value = HeaderValue::from_bytes(text.as_bytes()).ok()?;
     value.set_sensitive(true);
-    Some((name.trim().parse().ok()?, value))
+    Some(value)
 }

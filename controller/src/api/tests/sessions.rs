@@ -43,7 +43,7 @@ async fn send(fixture: &Fixture, route: &str, headers: Headers<'_>, body: Value)
         ("content-type", "application/json"),
     ];
     for (name, value) in headers.iter().chain(&usual) {
-        request = request.header(*name, *value);
+        request = request.header(*name, value.as_bytes());
     }
     let request = request.body(Body::from(body.to_string())).unwrap();
     router(fixture.app.clone()).oneshot(request).await.unwrap()

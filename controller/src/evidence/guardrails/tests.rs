@@ -30,7 +30,7 @@ async fn answer(
     let header = |name: &str| {
         headers
             .get(name)
-            .and_then(|it| it.to_str().ok())
+            .and_then(|it| str::from_utf8(it.as_bytes()).ok())
             .unwrap_or("-")
     };
     let query = form["query"].as_str();
@@ -146,10 +146,11 @@ async fn store_sees_what_is_in_the_files_now() {
         said(&bearer).await,
         "the metrics store returned an error: Bearer sesame shop"
     );
-    file("token", "other");
+    file("token", "öther");
+    file("headers", "X-Scope-OrgID: café");
     assert_eq!(
         said(&bearer).await,
-        "the metrics store returned an error: Bearer other shop"
+        "the metrics store returned an error: Bearer öther café"
     );
     assert_eq!(
         said(&basic).await,
@@ -157,6 +158,8 @@ async fn store_sees_what_is_in_the_files_now() {
     );
     file("headers", "no header");
     assert!(said(&bearer).await.contains("write `Name: value`"));
+    file("token", "ses\x01ame");
+    assert!(said(&bearer).await.contains("has a control character"));
 }
 
 /// The release of a policy with a guardrail for each query.
