@@ -9,8 +9,8 @@ use std::sync::Arc;
 use anyhow::{Result, ensure};
 use ombre_trust::crypto_provider;
 use rcgen::{
-    BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair, SanType,
-    date_time_ymd,
+    BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair,
+    PKCS_ECDSA_P256_SHA256, PKCS_ECDSA_P384_SHA384, SanType, SignatureAlgorithm, date_time_ymd,
 };
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
@@ -38,7 +38,15 @@ impl TestCa {
     /// # Errors
     /// When no key can be generated.
     pub fn new() -> Result<Self> {
-        Self::of(CertificateParams::new(Vec::<String>::new())?)
+        Self::of(CertificateParams::default(), &PKCS_ECDSA_P256_SHA256)
+    }
+
+    /// One whose keys, and those of its certificates, are on the curve P-384. Envoy refuses such a server by default.
+    ///
+    /// # Errors
+    /// As [`TestCa::new`].
+    pub fn p384() -> Result<Self> {
+        Self::of(CertificateParams::default(), &PKCS_ECDSA_P384_SHA384)
     }
 
     /// One whose own certificate has ended.
@@ -48,16 +56,16 @@ impl TestCa {
     pub fn ended() -> Result<Self> {
         let mut params = CertificateParams::new(Vec::<String>::new())?;
         params.not_after = date_time_ymd(2020, 1, 1);
-        Self::of(params)
+        Self::of(params, &PKCS_ECDSA_P256_SHA256)
     }
 
-    fn of(mut params: CertificateParams) -> Result<Self> {
+    fn of(mut params: CertificateParams, algorithm: &'static SignatureAlgorithm) -> Result<Self> {
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         // A certificate with the same subject as its issuer would be taken for self-signed.
         params
             .distinguished_name
             .push(DnType::CommonName, "test authority");
-        let issuer = CertifiedIssuer::self_signed(params, KeyPair::generate()?)?;
+        let issuer = CertifiedIssuer::self_signed(params, KeyPair::generate_for(algorithm)?)?;
         Ok(Self { issuer })
     }
 
@@ -124,7 +132,7 @@ impl TestCa {
     }
 
     fn sign_params(&self, params: CertificateParams) -> Result<Identity> {
-        let key = KeyPair::generate()?;
+        let key = KeyPair::generate_for(self.issuer.key().algorithm())?;
         let cert = params.signed_by(&key, &self.issuer)?;
         Ok(Identity {
             cert: cert.pem(),

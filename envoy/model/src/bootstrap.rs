@@ -312,6 +312,7 @@ fn tls_socket(tls: Tls<'_>, host: &str) -> String {
           "@type": type.googleapis.com/envoy.extensions.transport_sockets.tls.v3.UpstreamTlsContext
 {sni}          common_tls_context:
             alpn_protocols: [h2]
+            tls_params: {{ ecdh_curves: [P-256, P-384] }}
 {identity}            validation_context:
               trusted_ca: {{ filename: {ca} }}
               match_typed_subject_alt_names: [{{ san_type: {kind}, matcher: {{ exact: {name} }} }}]

@@ -155,7 +155,7 @@ async fn serves(envoy: &Envoy, version: &str) -> Result<()> {
 async fn delivery_port_serves_only_known_certificates() -> Result<()> {
     let dir = tempfile::tempdir()?;
     let path = |name: &str| dir.path().join(name).display().to_string();
-    let (own, foreign) = (TestCa::new()?, TestCa::new()?);
+    let (own, foreign) = (TestCa::p384()?, TestCa::new()?);
     fs::write(path("ca.pem"), own.pem())?;
     fs::write(path("clients.pem"), own.pem())?;
     own.issue(dir.path(), "server", "ombre")?;

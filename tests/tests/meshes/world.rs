@@ -43,7 +43,7 @@ pub(super) struct World {
 impl Setup {
     /// Envoy Gateway reaches the controller over TLS.
     pub(super) fn new(mesh: &'static str) -> Result<Self> {
-        let (dir, ca) = (tempfile::tempdir()?, TestCa::new()?);
+        let (dir, ca) = (tempfile::tempdir()?, TestCa::p384()?);
         let (identity, trusted) = (ca.sign(&["ombre.ombre.svc"])?, dir.path().join("ca.pem"));
         fs::write(dir.path().join("tls.pem"), identity.cert)?;
         fs::write(dir.path().join("tls.key"), identity.key)?;

@@ -90,6 +90,7 @@ pub(super) fn controller(delivery: &Delivery<'_>) -> Value {
             "@type": "type.googleapis.com/envoy.extensions.transport_sockets.tls.v3.UpstreamTlsContext",
             "sni": service,
             "common_tls_context": {
+                "tls_params": { "ecdh_curves": ["P-256", "P-384"] },
                 "validation_context": { "trusted_ca": { "inline_string": pem }, "match_typed_subject_alt_names": names },
             },
         } });

@@ -9,7 +9,7 @@ use super::*;
 async fn connects(init: &str, serve: &str) -> Result<()> {
     let mut site = Site::new(&["shop"]).await?;
     site.route(&json!([route("/", "shop")]))?;
-    let ca = TestCa::new()?;
+    let ca = TestCa::p384()?;
     fs::write(site.path("ca.pem"), ca.pem())?;
     ca.issue(&site.path(""), "server", "ombre.test")?;
     ca.issue(&site.path(""), "edge", "edge")?;
