@@ -314,18 +314,21 @@ impl Envoy {
     pub async fn another(&self, node: &str, edits: &[(&str, &str)], dir: &Path) -> Result<Self> {
         let listeners = Listeners::free()?;
         let mut config = self.config()?.replace("envoy-1", node);
-        // The configuration may be JSON.
-        let quote = if config.contains("port_value\"") {
-            "\""
-        } else {
-            ""
-        };
-        let port = |port: u16| format!("port_value{quote}: {port}");
         let ports = [
             (self.address(), listeners.traffic.address()),
             (self.admin(), listeners.admin.address()),
         ];
-        let ports = ports.map(|(own, other)| (port(own.port()), port(other.port())));
+        let ports = ports.map(|(own, other)| {
+            // A configuration may be JSON, or YAML with some JSON in it.
+            let is_json = config.contains(&format!("port_value\": {}", own.port()));
+            let key = if is_json {
+                "port_value\""
+            } else {
+                "port_value"
+            };
+            let field = |address: SocketAddr| format!("{key}: {}", address.port());
+            (field(own), field(other))
+        });
         let ports = ports.iter().map(|(own, other)| (&**own, &**other));
         for (piece, other) in ports.chain(edits.iter().copied()) {
             ensure!(config.contains(piece), "there is no `{piece}` to edit");
