@@ -9,7 +9,7 @@ use std::sync::Arc;
 use anyhow::{Result, ensure};
 use ombre_trust::crypto_provider;
 use rcgen::{
-    BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair,
+    BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair, KeyUsagePurpose,
     PKCS_ECDSA_P256_SHA256, PKCS_ECDSA_P384_SHA384, SanType, SignatureAlgorithm, date_time_ymd,
 };
 use rustls::pki_types::pem::PemObject;
@@ -61,6 +61,8 @@ impl TestCa {
 
     fn of(mut params: CertificateParams, algorithm: &'static SignatureAlgorithm) -> Result<Self> {
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+        // Python verifies strictly: it needs this, and the authority's key identifier in each certificate.
+        params.key_usages = vec![KeyUsagePurpose::KeyCertSign];
         // A certificate with the same subject as its issuer would be taken for self-signed.
         params
             .distinguished_name
@@ -131,7 +133,8 @@ impl TestCa {
         Ok(CertificateParams::new(names)?)
     }
 
-    fn sign_params(&self, params: CertificateParams) -> Result<Identity> {
+    fn sign_params(&self, mut params: CertificateParams) -> Result<Identity> {
+        params.use_authority_key_identifier_extension = true;
         let key = KeyPair::generate_for(self.issuer.key().algorithm())?;
         let cert = params.signed_by(&key, &self.issuer)?;
         Ok(Identity {
