@@ -1,5 +1,5 @@
 # An alternative to the image of `make release`. From the root of the repository:
-#   docker build --file deploy/Dockerfile --build-arg OMBRE_COMMIT=$(git rev-parse HEAD) --tag ombre:0.7.0 .
+#   docker build --file deploy/Dockerfile --build-arg OMBRE_COMMIT=$(git rev-parse HEAD) --tag ombre:0.8.0 .
 FROM rust:1.100.1-bookworm AS build
 WORKDIR /src
 COPY rust-toolchain.toml .

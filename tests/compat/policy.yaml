@@ -1,7 +1,7 @@
 # The policy of scenario.txt: a guarded release with an experiment, one that fails, one without guards, an
 # experiment with goals, two services with slots, one with a home for each stage of a release, one with a sync log,
 # one for each stage of a job that those lack, a call chain, an API in mid-migration whose v2 is a member, a release
-# with a declared field, and one with a cap.
+# with a declared field, and three with a cap: one in mid-roll, and two whose deployment to home is held.
 apiVersion: ombre/v1
 services:
   - name: shop
@@ -196,6 +196,20 @@ services:
     degrade: { json: true }
   - name: rolling
     routes: [{ name: rolling, path: "/rolling/{*rest}" }]
+    versions: [{ name: home, cluster: demo_v1 }, { name: canary, cluster: demo_v2 }]
+    default: home
+    unit: [{ header: x-user-id }]
+    rollout: { slots: [home, canary], home: home, weight: 20, steps: [20], within: 12h, watch: 12h }
+    degrade: {}
+  - name: held
+    routes: [{ name: held, path: "/held/{*rest}" }]
+    versions: [{ name: home, cluster: demo_v1 }, { name: canary, cluster: demo_v2 }]
+    default: home
+    unit: [{ header: x-user-id }]
+    rollout: { slots: [home, canary], home: home, weight: 20, steps: [20], within: 12h, watch: 12h }
+    degrade: {}
+  - name: passed
+    routes: [{ name: passed, path: "/passed/{*rest}" }]
     versions: [{ name: home, cluster: demo_v1 }, { name: canary, cluster: demo_v2 }]
     default: home
     unit: [{ header: x-user-id }]

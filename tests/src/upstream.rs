@@ -235,6 +235,11 @@ impl Upstream {
         self.shared.serving().refused = Some((path, StatusCode::NOT_FOUND));
     }
 
+    /// Answers this path with 500 instead, from the next request on.
+    pub fn set_failing(&self, path: &'static str) {
+        self.shared.serving().refused = Some((path, StatusCode::INTERNAL_SERVER_ERROR));
+    }
+
     /// Renames a field of its answers, from the next request on. Its callers cannot read them then.
     pub fn set_renaming(&self, renames_field: bool) {
         self.shared.serving().renames_field = renames_field;

@@ -8,69 +8,83 @@ use anyhow::{Context, Result, ensure};
 use ombre_tests::{binaries, previous};
 use sha2::{Digest, Sha256};
 
-use super::fixtures::{self, TRANSCRIPT, Transcript, output};
+use super::fixtures::{self, TRANSCRIPT, Transcript, list, output};
 use super::installation::{Installation, WASM};
 
-const FOLDER: &str = "init";
+/// Begins the name of each folder.
+const FOLDERS: &str = "init";
+const ORIGINAL: &str = "plain.yaml";
 const CONFIG: &str = "ombre-envoy.yaml";
 const POLICY: &str = "policy.yaml";
 const FLAGS: &str = "ombre-init.yaml";
 const CHECKSUMS: &str = "ombre-init.sum";
-/// Stands for the checksum of [`CONFIG`], which depends on the directory.
-const CONFIG_SUM: &str = "CONFIG_SUM";
+/// The files whose checksums may depend on the directory, each with what stands for its checksum.
+const PLACEHOLDERS: [(&str, &str); 2] = [(CONFIG, "CONFIG_SUM"), (ORIGINAL, "ORIGINAL_SUM")];
 /// The service that `init` makes of the weighted route.
 const SERVICE: &str = "demo";
-const OPTIONS: [&str; 2] = ["--canary", "healthy=127.0.0.1:9002"];
-const STEPS: [&str; 5] = [
+const CANARY: &str = "--canary healthy=127.0.0.1:9002";
+const STEPS: [&str; 6] = [
     "USERS /shop/a",
     "ASK GET /mail/a | status",
     "ombre release healthy --build b1 --actor ci",
     "PAGES /mail/a ~ v2",
     "USERS /mail/a",
+    "ASK GET /mail/v2/a | status version",
 ];
+
+/// A way to run `init`, which has a folder of its own.
+#[derive(Clone, Copy)]
+enum Setup {
+    Canary,
+    Marks,
+    Twins,
+    /// Its original has twins.
+    Converted,
+}
 
 pub(super) async fn check(release: &str) -> Result<()> {
     let (release, unpacked) = (fixtures::root().join(release), tempfile::tempdir()?);
     let released = unpacked.path().join("ombre.wasm");
     previous::gunzip(&release.join("ombre.wasm.gz"), &released)?;
-    for filter in [binaries::wasm()?, released] {
-        replay(&release.join(FOLDER), &filter).await?;
+    for folder in list(&release, FOLDERS)? {
+        replay(&folder, &binaries::wasm()?).await?;
     }
-    Ok(())
+    replay(&release.join(FOLDERS), &released).await
 }
 
-/// Runs this build's `init` in the release's directory, whichever of the original and the output is newer.
+/// Runs this build's `init` in the release's directories. In the usual one, either of the original and the output is newer.
 pub(super) async fn check_rerun(release: &str) -> Result<()> {
-    let folder = fixtures::root().join(release).join(FOLDER);
-    for older in ["plain.yaml", CONFIG] {
-        let dir = tempfile::tempdir()?;
-        let absolute = format!("{}/", dir.path().canonicalize()?.display());
-        for name in [CONFIG, POLICY, TRANSCRIPT] {
-            let text = fs::read_to_string(folder.join(name))?
-                .replace(WASM, &format!("{absolute}ombre.wasm"));
-            fs::write(
-                dir.path().join(name),
-                text.replace("ombre-run/", &format!("{absolute}ombre-run/")),
-            )?;
-        }
-        fs::copy(
-            fixtures::root().join("plain.yaml"),
-            dir.path().join("plain.yaml"),
-        )?;
-        if folder.join(FLAGS).exists() {
-            fs::copy(folder.join(FLAGS), dir.path().join(FLAGS))?;
-            let sums = fs::read_to_string(folder.join(CHECKSUMS))?;
-            let sums = sums.replace(CONFIG_SUM, &config_sum(dir.path())?);
-            fs::write(dir.path().join(CHECKSUMS), sums)?;
-        }
-        fs::File::open(dir.path().join(older))?.set_modified(std::time::UNIX_EPOCH)?;
-        init(dir.path(), dir.path(), &[])?;
-        ensure!(fs::read_to_string(dir.path().join(CONFIG))?.contains("ROUTE_VERSION"));
-        replay(dir.path(), &binaries::wasm()?)
-            .await
-            .with_context(|| format!("{} with an older {older}", folder.display()))?;
+    let release = fixtures::root().join(release);
+    for folder in list(&release, FOLDERS)? {
+        rerun(&folder, ORIGINAL).await?;
     }
-    Ok(())
+    rerun(&release.join(FOLDERS), CONFIG).await
+}
+
+async fn rerun(folder: &Path, older: &str) -> Result<()> {
+    let temporary = tempfile::tempdir()?;
+    let dir = temporary.path();
+    let absolute = format!("{}/", dir.canonicalize()?.display());
+    fs::copy(fixtures::root().join(ORIGINAL), dir.join(ORIGINAL))?;
+    for file in list(folder, "")? {
+        let text = fs::read_to_string(&file)?
+            .replace(WASM, &format!("{absolute}ombre.wasm"))
+            .replace("ombre-run/", &format!("{absolute}ombre-run/"));
+        fs::write(dir.join(fixtures::name(&file)), text)?;
+    }
+    if let Ok(mut sums) = fs::read_to_string(dir.join(CHECKSUMS)) {
+        for (name, placeholder) in PLACEHOLDERS {
+            sums = sums.replace(placeholder, &checksum(&dir.join(name))?);
+        }
+        fs::write(dir.join(CHECKSUMS), sums)?;
+    }
+    fs::File::open(dir.join(older))?.set_modified(std::time::UNIX_EPOCH)?;
+    init(dir, "")?;
+    export(dir, dir)?;
+    ensure!(fs::read_to_string(dir.join(CONFIG))?.contains("ROUTE_VERSION"));
+    replay(dir, &binaries::wasm()?)
+        .await
+        .with_context(|| format!("{} with an older {older}", folder.display()))
 }
 
 async fn replay(folder: &Path, filter: &Path) -> Result<()> {
@@ -85,29 +99,73 @@ async fn replay(folder: &Path, filter: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Lets the release adopt `plain.yaml`, and records where each user goes.
+/// Lets the release adopt `plain.yaml` in each way, and records where each user goes.
 pub(super) async fn record(release: &Path) -> Result<()> {
-    let (folder, dir) = (release.join(FOLDER), tempfile::tempdir()?);
-    fs::copy(
-        fixtures::root().join("plain.yaml"),
-        dir.path().join("plain.yaml"),
-    )?;
-    fs::create_dir(&folder)?;
-    init(dir.path(), &folder, &[])?;
-    init(dir.path(), &folder, &OPTIONS)?;
-    fs::copy(dir.path().join(FLAGS), folder.join(FLAGS))?;
-    let sums = fs::read_to_string(dir.path().join(CHECKSUMS))?;
-    let sums = sums.replace(&config_sum(dir.path())?, CONFIG_SUM);
-    fs::write(folder.join(CHECKSUMS), sums)?;
-    let mut installation = start(&folder, &binaries::wasm()?).await?;
-    let mut transcript = Transcript::new();
-    for step in STEPS {
-        transcript.push((step.to_owned(), installation.step(step).await?.facts));
+    for (suffix, setup) in [
+        ("", Setup::Canary),
+        ("-marks", Setup::Marks),
+        ("-twins", Setup::Twins),
+        ("-convert", Setup::Converted),
+    ] {
+        let (folder, temporary) = (
+            release.join([FOLDERS, suffix].concat()),
+            tempfile::tempdir()?,
+        );
+        let dir = temporary.path();
+        setup.run(dir)?;
+        fs::create_dir(&folder)?;
+        export(dir, &folder)?;
+        fs::copy(dir.join(FLAGS), folder.join(FLAGS))?;
+        let mut sums = fs::read_to_string(dir.join(CHECKSUMS))?;
+        for (name, placeholder) in PLACEHOLDERS {
+            sums = sums.replace(&checksum(&dir.join(name))?, placeholder);
+        }
+        fs::write(folder.join(CHECKSUMS), sums)?;
+
+        let mut installation = start(&folder, &binaries::wasm()?).await?;
+        let mut transcript = Transcript::new();
+        for step in STEPS {
+            transcript.push((step.to_owned(), installation.step(step).await?.facts));
+        }
+        fs::write(folder.join(TRANSCRIPT), serde_json::to_vec(&transcript)?)?;
     }
-    Ok(fs::write(
-        folder.join(TRANSCRIPT),
-        serde_json::to_vec(&transcript)?,
-    )?)
+    Ok(())
+}
+
+impl Setup {
+    fn run(self, dir: &Path) -> Result<()> {
+        let plain = fs::read_to_string(fixtures::root().join(ORIGINAL))?;
+        let original = match self {
+            Self::Marks => with_v2(&plain),
+            _ => plain,
+        };
+        fs::write(dir.join(ORIGINAL), original)?;
+        init(dir, "")?;
+        match self {
+            Self::Canary => init(dir, CANARY),
+            Self::Marks => init(dir, &format!("{CANARY} --api-version healthy:v2=mail_v2")),
+            Self::Twins => init(dir, &format!("{CANARY} --twins")),
+            Self::Converted => {
+                init(dir, &format!("{CANARY} --twins"))?;
+                fs::rename(dir.join(CONFIG), dir.join(ORIGINAL))?;
+                fs::remove_file(dir.join(FLAGS))?;
+                fs::remove_file(dir.join(CHECKSUMS))?;
+                init(dir, "--convert")
+            }
+        }
+    }
+}
+
+/// The original with a route to v2 of the mail service, and its cluster.
+fn with_v2(plain: &str) -> String {
+    const MAIL: &str = "- match: { prefix: /mail/ }";
+    const ROUTE: &str = "- { match: { prefix: /mail/v2/ }, route: { cluster: mail_v2 } }";
+    const CLUSTER: &str = "    - name: mail_v2
+      load_assignment:
+        cluster_name: mail_v2
+        endpoints: [{ lb_endpoints: [{ endpoint: { address: { socket_address: { address: 127.0.0.1, port_value: 9002 } } } }] }]
+";
+    plain.replace(MAIL, &format!("{ROUTE}\n{:24}{MAIL}", "")) + CLUSTER
 }
 
 async fn start(folder: &Path, filter: &Path) -> Result<Installation> {
@@ -117,16 +175,16 @@ async fn start(folder: &Path, filter: &Path) -> Result<Installation> {
     Installation::start_with(dir, config, filter, SERVICE).await
 }
 
-/// Runs `ombre init` in `dir`, and writes the result to `folder` without the paths of this machine.
-fn init(dir: &Path, folder: &Path, options: &[&str]) -> Result<()> {
+fn init(dir: &Path, options: &str) -> Result<()> {
     let mut init = Command::new(binaries::ombre()?);
-    output(
-        init.args(["init", "--envoy-config", "plain.yaml"])
-            .args(options)
-            .current_dir(dir),
-    )?;
+    init.args(["init", "--envoy-config", ORIGINAL]);
+    output(init.args(options.split_whitespace()).current_dir(dir)).map(drop)
+}
+
+/// Writes the files of `dir` to `folder` without the paths of this machine.
+fn export(dir: &Path, folder: &Path) -> Result<()> {
     let absolute = format!("{}/", dir.canonicalize()?.display());
-    for name in [CONFIG, POLICY] {
+    for name in [ORIGINAL, CONFIG, POLICY] {
         let text = fs::read_to_string(dir.join(name))?;
         let text = text.replace(&format!("{absolute}ombre.wasm"), WASM);
         fs::write(folder.join(name), text.replace(&absolute, ""))?;
@@ -134,7 +192,7 @@ fn init(dir: &Path, folder: &Path, options: &[&str]) -> Result<()> {
     Ok(())
 }
 
-fn config_sum(dir: &Path) -> Result<String> {
-    let sum = Sha256::digest(fs::read(dir.join(CONFIG))?);
+fn checksum(file: &Path) -> Result<String> {
+    let sum = Sha256::digest(fs::read(file)?);
     Ok(sum.iter().map(|byte| format!("{byte:02x}")).collect())
 }

@@ -90,8 +90,8 @@ macro_rules! replays {
 // The oldest release and the two newest.
 replays! {
     of_2df4c3a: "2df4c3a",
-    of_97e012e: "97e012e" + init + migrated + postgres + failovers,
-    latest: "5aaa92b" + init + migrated + postgres + failovers,
+    of_5aaa92b: "5aaa92b" + init + migrated + postgres + failovers,
+    latest: "1063fe3" + init + migrated + postgres + failovers,
 }
 
 mod long {
@@ -104,6 +104,7 @@ mod long {
         of_acedba2: "acedba2" + init + migrated + postgres,
         of_05c0a47: "05c0a47" + init + migrated + postgres,
         of_e95df50: "e95df50" + init + migrated + postgres + failovers,
+        of_97e012e: "97e012e" + init + migrated + postgres + failovers,
     }
 }
 

@@ -24,6 +24,8 @@ const API: &str = "socket_address: { address: 127.0.0.1, port_value: 8600 }";
 
 /// The filter in a release's configurations.
 pub(super) const WASM: &str = "target/ombre.wasm";
+/// Only the upstream of `demo_v1` fails this path.
+pub(super) const BROKEN_AT_HOME: &str = "/held/broken";
 
 pub(super) struct Installation {
     /// The controller, and commands that run beside the steps.
@@ -69,6 +71,7 @@ impl Installation {
             upstream("v2").await?,
             upstream("v2").await?,
         ];
+        upstreams[0].set_failing(BROKEN_AT_HOME);
         upstreams[2].set_faults(Faults {
             fail: 1.0,
             status: 500,

@@ -22,7 +22,7 @@ use tokio::time::timeout;
 use super::chain;
 use super::facts::{self, Facts};
 use super::fixtures::output;
-use super::installation::Installation;
+use super::installation::{BROKEN_AT_HOME, Installation};
 
 /// The cookies of the users who have an open page, one on each line.
 const PINS: &str = "pins.txt";
@@ -119,7 +119,14 @@ impl Installation {
             ("ASK", request) => *text = self.ask(request).await?.to_string(),
             // For a request whose answer depends on timing.
             ("SEND", request) => drop(self.request(request)?.send().await?),
-            ("OUTAGE", service) => self.outage(service).await?,
+            ("OUTAGE", service) => {
+                let (path, awaited) = (format!("/{service}/a"), r#""phase":"failed_back""#);
+                self.load_until(service, &path, awaited).await?;
+            }
+            ("HOLD", service) => {
+                self.load_until(service, BROKEN_AT_HOME, r#""is_home_held":true"#)
+                    .await?;
+            }
             ("PROMOTE", service) => self.promote(service).await?,
             _ => {
                 let answer = self.request(action)?.send().await?;
@@ -253,15 +260,14 @@ impl Installation {
         .await
     }
 
-    /// Sends users to a service whose candidate fails, until it has failed back.
-    async fn outage(&self, service: &str) -> Result<()> {
-        eventually(SOON, "the candidate fails back", async || {
-            // Many at once: the fail-back needs fewer failures than the breaker, and ends them.
-            let path = format!("/{service}/a");
-            try_join_all((0..20).map(|it| self.users(&path, it * 5..it * 5 + 5))).await?;
+    /// Sends users to a path that one version fails, until the release has this text.
+    async fn load_until(&self, service: &str, path: &str, awaited: &str) -> Result<()> {
+        eventually(3 * SOON, awaited, async || {
+            // Many at once: a fail-back needs fewer failures than the breaker, and ends them.
+            try_join_all((0..20).map(|it| self.users(path, it * 5..it * 5 + 5))).await?;
             let release = self.get(&format!("/v1/services/{service}")).await?;
             let release = release.text().await?;
-            ensure!(release.contains(r#""phase":"failed_back""#), "{release}");
+            ensure!(release.contains(awaited), "{release}");
             Ok(())
         })
         .await

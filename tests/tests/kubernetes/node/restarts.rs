@@ -57,7 +57,7 @@ mod long {
     use super::*;
     use crate::kubernetes::node::site::{RELEASE_TIMEOUT, STABLE};
 
-    const PREVIOUS: (&str, &str) = ("5aaa92b", "0.6.0");
+    const PREVIOUS: (&str, &str) = ("1063fe3", "0.7.0");
 
     #[tokio::test(flavor = "multi_thread")]
     async fn manual_restarts_a_paused_deployment() -> Result<()> {

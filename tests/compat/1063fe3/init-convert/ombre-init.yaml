@@ -1,0 +1,3 @@
+# The flags that `ombre init` remembers. Commit this file, and delete an entry to drop its flag.
+convert: true
+envoy-config: plain.yaml

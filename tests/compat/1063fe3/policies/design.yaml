@@ -1,0 +1,21 @@
+# The policy of the design, in full.
+apiVersion: ombre/v1
+services:
+  - name: checkout
+    routes:
+      - name: checkout-api
+        hosts: [shop.example.com]
+        methods: [GET, POST]
+        path: /api/{version}/checkout/{id:[0-9]+}
+      - name: checkout-legacy
+        path: /checkout/{*rest}
+    versions:
+      - { name: v1, cluster: checkout_v1, stage: prod,   build_id: bld-9a3f2e1 }
+      - { name: v2, cluster: checkout_v2, stage: canary, build_id: bld-b71c004 }
+    default: v1
+    detect: [accept, path, header, query]
+    colors: { canary-v2: v2 }
+    unit: [{ header: x-user-id }, { cookie: uid }, mint]
+    rollout: { candidate: v2, weight: 10, steps: [1, 5, 10, 25, 50, 100], hold: 5m }
+    experiment: ab-strategy.yaml
+    degrade: { fallback: v1 }
