@@ -8,8 +8,8 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result};
 use ombre_plan::json::{Structure, StructureReader};
 use ombre_plan::outcomes::{
-    Batch, Content, Ending, Fingerprint, Latency, Outcome, OutcomeDetails, SampledBody, Sampler,
-    Shape, sample_of,
+    Batch, Content, Ending, Fingerprint, Latency, Outcome, OutcomeDetails, Payload, SampledBody,
+    Sampler, Shape, sample_of,
 };
 use ombre_tests::controller::Controller;
 use ombre_tests::simulated::SimulatedEnvoy;
@@ -159,7 +159,7 @@ impl World {
         Vec::from_iter((0..1000).filter_map(|_| {
             let mut reader = StructureReader::new(Arc::default());
             reader.read(body().to_string().as_bytes());
-            reader.finish()
+            reader.conclude()
         }))
     }
 }
@@ -234,7 +234,8 @@ impl Traffic {
         version(is_candidate).clone_into(&mut body.version);
         self.sampler.endpoint().clone_into(&mut body.endpoint);
         body.user = user.get();
-        body.structure = all.get(user.get() as usize % all.len().max(1)).cloned();
+        let structure = all.get(user.get() as usize % all.len().max(1)).cloned();
+        body.payload = structure.map_or(Payload::Unread, Payload::Json);
         batch.add_body(body);
     }
 }

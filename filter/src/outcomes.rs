@@ -2,11 +2,12 @@
 //! each Envoy sends their sum. In wasm they meet in shared memory ([`SharedOutcomes`]). An [`Uploader`] sends what
 //! recorders observe of experiments.
 
+mod backlog;
 mod body_readers;
+mod decoder;
 mod destination;
 mod ending;
 mod graphql;
-mod gzip;
 mod in_flight;
 mod origins;
 mod prober;
@@ -17,11 +18,13 @@ mod response;
 mod shared;
 mod stall;
 mod status_frame;
+mod streams;
 mod uplink;
 mod uploader;
 
 use std::time::Duration;
 
+pub use decoder::{DecodeError, Decoder, Encoding};
 pub use destination::ClusterNaming;
 pub use prober::Prober;
 pub use recorder::Recorder;
@@ -30,6 +33,7 @@ pub(crate) use recording::Recording;
 pub use recording::ThreadState;
 pub use reporter::Reporter;
 pub use shared::SharedOutcomes;
+pub use streams::StreamCloser;
 pub use uplink::Uplink;
 pub use uploader::Uploader;
 

@@ -75,6 +75,13 @@ impl Root {
         }
     }
 
+    fn follow_streams(&self) {
+        for stream in with_vm(Vm::follow_streams).unwrap_or_default() {
+            stream.close();
+            let _ = hostcalls::set_effective_context(self.id);
+        }
+    }
+
     fn stop(&mut self) {
         if let Role::Entry(candidate) = &mut self.role {
             candidate.resign();
@@ -198,6 +205,7 @@ impl RootContext for Root {
         if let Role::Entry(candidate) = &mut self.role {
             candidate.on_tick();
         }
+        self.follow_streams();
         self.resume_held();
         self.set_timer();
     }

@@ -1,14 +1,11 @@
 //! One request: reads its headers once, decides, and writes the result. [`crate::outcomes`] sees how
 //! it ends; Envoy does the rest.
 
-mod compat;
-mod readable;
-
 use ombre_plan::active::{PlanSnapshot, Scratch};
 use ombre_plan::headers::HeaderMap;
 use ombre_plan::life_cycle::{RESPONSE_PREFIX, UPSTREAM_PATH};
 use ombre_plan::monitoring::FlowId;
-use ombre_plan::outcomes::CountedRequest;
+use ombre_plan::outcomes::{CountedRequest, Handshake};
 use ombre_plan::page;
 use ombre_plan::protection::{Passage, Protection};
 use ombre_plan::routing::{MARKED_SUFFIX, ROUTE_HEADER, Routing, route_value, specifier_value};
@@ -22,8 +19,6 @@ use crate::host::{Counters, Entropy, HttpStream};
 use crate::mark::{self, MarkedRule};
 use crate::metrics::{FilterEvent, FilterMetrics};
 use crate::outcomes::ThreadState;
-#[expect(deprecated, reason = "keeps the released path")]
-pub use compat::{decide, decide_in};
 
 /// The headers by which every configuration finds the route of a request.
 pub const DESTINATION: [&str; 2] = ["x-ombre-cluster", ":path"];
@@ -84,8 +79,8 @@ pub struct RequestBuffers {
     /// Whether Envoy's clusters have other names than in the policy.
     pub(crate) has_other_names: bool,
     scratch: Scratch,
-    readable: readable::ReadableBodies,
     counted: Option<CountedRequest>,
+    handshake: Option<Handshake>,
     route: Vec<u8>,
     response: ResponseHeaders,
 }
@@ -123,6 +118,11 @@ impl RequestBuffers {
     /// The last request, if it went to a version of a counted service.
     pub const fn take_counted(&mut self) -> Option<CountedRequest> {
         self.counted.take()
+    }
+
+    /// The last request, if it asks a monitored service for a stream.
+    pub const fn take_handshake(&mut self) -> Option<Handshake> {
+        self.handshake.take()
     }
 
     /// The headers that the response to the last request is to get from the filter, if any.
@@ -222,10 +222,7 @@ pub fn decide_recorded(
         Verdict::Pass => remove_tokens(host, plan, headers),
         Verdict::Route(ref mut routed) => {
             buffers.counted = routed.followed(|flow| thread.count(flow));
-            if let Some(call) = &mut buffers.counted {
-                let may_edit = routed.informs_upstream();
-                buffers.readable.prepare(host, headers, call, may_edit);
-            }
+            buffers.handshake = routed.handshake(|| host.entropy());
             // Envoy would select the route again by the new path, and skip the checks of the first one.
             match form.routing() == Routing::Match && routed.is_rewritten() {
                 true => remove_tokens(host, plan, headers),

@@ -10,8 +10,8 @@ use crate::config::{ConfigError, WorkerConfig, switches};
 use crate::crashes::Heartbeat;
 use crate::entry::{Form, PendingResponses};
 use crate::host::Clock;
-use crate::host::wasm::WasmHost;
-use crate::outcomes::{ClusterNaming, Recorder, SharedOutcomes};
+use crate::host::wasm::{RequestContext, WasmHost};
+use crate::outcomes::{ClusterNaming, Recorder, SharedOutcomes, StreamCloser};
 use crate::shared_breakers::SharedBreakers;
 use crate::startup::LONGEST_WAIT;
 use crate::stream::{Edited, Flow};
@@ -138,6 +138,13 @@ impl Vm {
         true
     }
 
+    /// As [`Recorder::follow_streams`].
+    pub(crate) fn follow_streams(&mut self) -> Vec<Box<dyn StreamCloser>> {
+        let checks = self.worker.as_ref().map(Worker::stream_checks);
+        let recorder = &mut self.outcomes.recorder;
+        recorder.follow_streams(&checks.unwrap_or_default(), WasmHost.now_us())
+    }
+
     pub(crate) fn on_wake(&mut self, queue: u32) {
         if let Some(worker) = &mut self.worker {
             worker.on_wake(queue);
@@ -193,6 +200,12 @@ impl Vm {
             };
             let recorder = &mut self.outcomes.recorder;
             recorder.on_request_with(naming, &WasmHost, id, counted);
+        }
+        if let Some(handshake) = worker.take_handshake() {
+            let closer = Box::new(RequestContext(id as u32));
+            self.outcomes
+                .recorder
+                .on_handshake(id, handshake, Some(closer));
         }
         if let Some(headers) = worker.take_response() {
             self.responses.keep(id, headers);

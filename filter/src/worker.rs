@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use ombre_plan::active::ApplyError;
 use ombre_plan::document::{DocumentError, Kind, Revision, open};
-use ombre_plan::outcomes::CountedRequest;
+use ombre_plan::outcomes::{CountedRequest, Handshake, StreamCheck};
 use ombre_plan::probe::Probe;
 use ombre_plan::switches::Switches;
 
@@ -190,6 +190,11 @@ impl<H: EnvoyHost> Worker<H> {
         }
     }
 
+    /// As [`RequestBuffers::take_handshake`].
+    pub const fn take_handshake(&mut self) -> Option<Handshake> {
+        self.buffers.take_handshake()
+    }
+
     /// As [`RequestBuffers::take_counted`].
     pub const fn take_counted(&mut self) -> Option<CountedRequest> {
         self.buffers.take_counted()
@@ -203,6 +208,11 @@ impl<H: EnvoyHost> Worker<H> {
     /// Whether the versions of any service have a health.
     pub fn is_monitoring(&self) -> bool {
         self.documents.active().snapshot().is_monitoring()
+    }
+
+    /// The releases that compare streams.
+    pub fn stream_checks(&self) -> Vec<StreamCheck> {
+        self.documents.active().snapshot().stream_checks()
     }
 
     /// The slots to probe.

@@ -7,6 +7,7 @@
 
 #![expect(unsafe_code, reason = "the C ABI of Envoy")]
 
+mod closer;
 mod hooks;
 mod logger;
 
@@ -20,6 +21,7 @@ use ombre_filter::host::{
     CallError, Clock, Counters, Entropy, Exchange, ExchangeNumber, ExchangeText, HttpCalls,
     HttpResponse, HttpStream, Timer, Uploads,
 };
+use ombre_filter::outcomes::StreamCloser;
 use ombre_plan::claims;
 use ombre_plan::headers::HeaderMap;
 
@@ -291,6 +293,10 @@ impl RequestHost for Host<Request> {
 
     fn clear_route_cluster_cache(&self) {
         unsafe { http_clear_route_cluster_cache(self.envoy) };
+    }
+
+    fn closer(&self) -> Option<Box<dyn StreamCloser>> {
+        Some(Box::new(unsafe { closer::Scheduler::new(self.envoy) }?))
     }
 
     fn id(&self) -> u64 {

@@ -177,6 +177,7 @@ impl<H: BootstrapHost> Running<H> {
 
     fn report(&mut self) {
         let (period, host) = (self.report_period(), self.role.host());
+        outcomes::follow_streams(&process::stream_checks(), host.now_us());
         outcomes::collect(self.reporter.open(), host.now_us(), period.is_some());
         if let Some(period) = period {
             self.prober

@@ -109,6 +109,9 @@ impl ModuleFilter {
             if let Some(counted) = buffers.take_counted() {
                 outcomes::record(|recorder| recorder.on_request(host, host.id(), counted));
             }
+            if let Some(handshake) = buffers.take_handshake() {
+                outcomes::record(|it| it.on_handshake(host.id(), handshake, host.closer()));
+            }
             let headers = buffers.take_response();
             Self::with_responses(|responses| {
                 if let Some(headers) = headers {

@@ -3,6 +3,7 @@
 use std::time::UNIX_EPOCH;
 
 use ombre_filter::host::{Counters, Entropy, HttpCalls, HttpStream, Timer, Uploads};
+use ombre_filter::outcomes::StreamCloser;
 
 /// Envoy during a request.
 pub(crate) trait RequestHost: HttpStream + Counters + Entropy {
@@ -12,6 +13,9 @@ pub(crate) trait RequestHost: HttpStream + Counters + Entropy {
     fn clear_route_cluster_cache(&self);
     /// Names the request until it ends.
     fn id(&self) -> u64;
+
+    /// What can close this request later, if this Envoy allows that.
+    fn closer(&self) -> Option<Box<dyn StreamCloser>>;
 }
 
 /// Envoy's main thread.

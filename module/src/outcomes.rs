@@ -9,7 +9,7 @@ use ombre_filter::host::Clock;
 use ombre_filter::outcomes::{Recorder, ThreadState};
 use ombre_plan::experiments::Observations;
 use ombre_plan::monitoring::FlowId;
-use ombre_plan::outcomes::Batch;
+use ombre_plan::outcomes::{Batch, StreamCheck};
 use ombre_plan::protection::{Passage, Protection, SharedState, StateStore};
 
 static RECORDERS: Mutex<Vec<Arc<Mutex<Recorder>>>> = Mutex::new(Vec::new());
@@ -83,6 +83,14 @@ pub(crate) fn collect(sum: &mut Batch, now_us: u64, is_ticking: bool) {
         let counted = lock(recorder).take(now_us);
         sum.merge(&counted);
         lock(recorder).note_open(sum, now_us);
+    }
+}
+
+/// As [`Recorder::follow_streams`], for all threads.
+pub(crate) fn follow_streams(checks: &[StreamCheck], now_us: u64) {
+    for recorder in lock(&RECORDERS).iter() {
+        let closed = lock(recorder).follow_streams(checks, now_us);
+        closed.into_iter().for_each(|stream| stream.close());
     }
 }
 

@@ -11,6 +11,7 @@ use std::{io, thread};
 use ombre_filter::config;
 use ombre_plan::active::PlanSnapshot;
 use ombre_plan::document::Revision;
+use ombre_plan::outcomes::StreamCheck;
 use ombre_plan::probe::Probe;
 use ombre_plan::switches::Switches;
 
@@ -80,6 +81,15 @@ pub(crate) fn report_period() -> Option<Duration> {
     plans
         .filter_map(|plan| plan.read(PlanSnapshot::report_period))
         .min()
+}
+
+/// The releases that compare streams.
+pub(crate) fn stream_checks() -> Vec<StreamCheck> {
+    let plans = plans();
+    let plans = plans.by_source.values().filter_map(Weak::upgrade);
+    plans
+        .flat_map(|plan| plan.read(PlanSnapshot::stream_checks))
+        .collect()
 }
 
 /// Whether any plan monitors a service.

@@ -41,7 +41,7 @@ pub(crate) fn marked() -> Result<String> {
 
 /// One of those without `degrade.json`, which earlier releases refuse.
 pub(crate) fn without_json(policy: &str) -> String {
-    policy.replace("json: true, ", "")
+    policy.replace("json: true", "json: false")
 }
 
 /// Makes the README's service a member, which gets all requests of a front with its name.

@@ -102,6 +102,9 @@ pub struct BuildsStatus {
     /// Whether the slot is unready only because some Envoys or hosts get no answer.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub partly_ready: bool,
+    /// Whether the slot is unready because its response shows another build than the one that was deployed.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub stale_build: bool,
     /// The jobs that have not ended, in order of arrival. Controllers before 0.4.0 send none.
     #[serde(default)]
     pub jobs: Option<Vec<JobView>>,
@@ -193,6 +196,7 @@ impl From<BuildsView> for BuildsStatus {
             probe_status: None,
             unready_envoys: Vec::new(),
             partly_ready: false,
+            stale_build: false,
             jobs: None,
             release_seconds: None,
             warnings: Vec::new(),

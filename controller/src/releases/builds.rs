@@ -337,6 +337,11 @@ impl Engine {
             Intent::UndoTo(build) if before.spare.build.as_ref() != Some(build) => {
                 return Err(BuildError::NotPrevious(build.clone()));
             }
+            Intent::Plain | Intent::Lease | Intent::Attended => before
+                .clone()
+                .for_moving_tag(request, self.release(service))?
+                .after(request, self.release(service), now)?
+                .map(with_candidate),
             _ => before
                 .after(request, self.release(service), now)?
                 .map(with_candidate),

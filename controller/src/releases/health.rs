@@ -10,7 +10,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use ombre_release::duration::Moment;
-use ombre_release::fleet::Member;
 use ombre_release::health::{HealthSpec, Notice, Oversight, VersionRecord, VersionSpec};
 use serde_json::json;
 use tracing::{debug, info, warn};
@@ -86,10 +85,14 @@ impl Engine {
                 let version = version.name;
                 let stored = records.and_then(|it| it.get(&version)).unwrap_or(&none);
                 let mut next = monitored.health.step(&version, stored, oversight, now);
-                let asked_keys = self.asked_keys(service, &version);
-                if asked_keys != stored.asked_keys {
+                // What the release of a candidate asks of filters travels with its record.
+                let member = self.fleet.member(service);
+                let own = member.filter(|it| it.attempt.candidate == version);
+                let asked = own.map(|it| (it.asked_keys(), it.reconnects()));
+                let asked = asked.unwrap_or_default();
+                if (&asked.0, &asked.1) != (&stored.asked_keys, &stored.reconnects) {
                     let (record, _) = next.get_or_insert_with(|| (stored.clone(), Vec::new()));
-                    record.asked_keys = asked_keys;
+                    (record.asked_keys, record.reconnects) = asked;
                 }
                 // After a restart, the evidence of an alerted Envoy has yet to come.
                 let is_unreached = unreached.contains(&(service.clone(), version.clone()))
@@ -110,13 +113,6 @@ impl Engine {
             }
         }
         changes
-    }
-
-    /// The JSON keys whose names the release of this version needs. They travel with its record.
-    fn asked_keys(&self, service: &str, version: &str) -> Vec<u32> {
-        let member = self.fleet.member(service);
-        let own = member.filter(|it| it.attempt.candidate == version);
-        own.map(Member::asked_keys).unwrap_or_default()
     }
 
     /// Whether it is a member whose release is under way, and waits for no operator.

@@ -53,7 +53,7 @@ impl Engine {
         let line = || json!({ "at": now, "tick": samples });
         self.handle.events.send_recording(line);
         self.fleet
-            .observe_json(reported.map_or(&[], |it| it.bodies()), now);
+            .observe_bodies(reported.map_or(&[], |it| it.bodies()), now);
         self.fleet.observe_streams(|service, version| {
             let mut signals = reported.into_iter().flat_map(|it| it.signals(service));
             signals.any(|it| it == Signal::streaming(version))

@@ -335,3 +335,16 @@ impl Counters for WasmHost {
 }
 
 impl Entropy for WasmHost {}
+
+/// The context of a request.
+#[derive(Debug)]
+pub(crate) struct RequestContext(pub(crate) u32);
+
+impl crate::outcomes::StreamCloser for RequestContext {
+    /// It leaves this context in effect.
+    fn close(self: Box<Self>) {
+        if hostcalls::set_effective_context(self.0).is_ok() {
+            let _ = hostcalls::reset_http_response();
+        }
+    }
+}

@@ -69,6 +69,7 @@ fn crossings(rollout: &str, cluster: &'static str, sent: &[(&str, &str)], number
             (Cluster, served),
             (Header(":status"), "200"),
             (Header("content-type"), "text/html"),
+            (Header("x-envoy-upstream-service-time"), "1"),
             (Header("access-control-allow-origin"), "*"),
         ]);
         if let Some(counted) = counted {
@@ -115,7 +116,7 @@ fn each_kind_of_request_has_its_number_of_crossings() {
         println!("crossings of the VM, {name}: {counted}");
         assert_eq!(counted, expected, "{name}");
     }
-    // A release follows every request anyway.
+    // A release follows every request anyway, and reads the first bytes of a sampled page.
     let sampled = [idle, stable].map(|rollout| crossings(rollout, "shop", &[read], SAMPLED));
-    assert_eq!(sampled, [22, 23]);
+    assert_eq!(sampled, [22, 25]);
 }

@@ -12,6 +12,8 @@ const UNREACHABLE: u64 = 1 << 1 | 1 << 5 | 1 << 26;
 const TIMED_OUT: u64 = 1 << 2 | 1 << 16 | 1 << 19 | 1 << 22;
 /// LR, UR, UC, UPE.
 const BROKEN: u64 = 1 << 3 | 1 << 4 | 1 << 6 | 1 << 23;
+/// UO, DO.
+const OVERLOADED: u64 = 1 << 7 | 1 << 27;
 /// DC, DPE, DR.
 const CLIENT_GONE: u64 = 1 << 14 | 1 << 18 | 1 << 28;
 
@@ -191,6 +193,7 @@ pub(super) fn ending(destination: Destination, head: Option<Head>, flags: u64) -
         () if has(UNREACHABLE) => Ending::Unreachable,
         () if has(TIMED_OUT) && !is_open => Ending::TimedOut,
         () if has(BROKEN) && !has(TIMED_OUT) => Ending::Broken,
+        () if has(OVERLOADED) => Ending::ServerError,
         () if has(CLIENT_GONE) && !is_open && status.is_success() => Ending::Abandoned,
         () => head
             .filter(|_| is_open)
@@ -202,6 +205,11 @@ pub(super) fn ending(destination: Destination, head: Option<Head>, flags: u64) -
         Destination::Unrescued { is_retried: true } if ending.is_success() => Ending::Retried,
         _ => ending,
     })
+}
+
+/// Whether the upstream has not given a whole response.
+pub(super) const fn is_local_failure(flags: u64) -> bool {
+    flags & (NO_CLUSTER | UNREACHABLE | TIMED_OUT | BROKEN | OVERLOADED) != 0
 }
 
 /// Response flags as in access logs, such as `UF,URX`. At most eight, so that an exemplar has room for them.
@@ -246,6 +254,8 @@ mod tests {
             ("stalled", page(200), timeout, TimedOut),
             ("no answer", page(504), timeout, TimedOut),
             ("refused", page(503), refused, Unreachable),
+            ("refused, mapped to 200", page(200), refused, Unreachable),
+            ("overflow, mapped to 200", page(200), 0x80, ServerError),
             ("given up before the head", None, gone, Abandoned),
             ("given up after it", page(200), gone, Abandoned),
             ("error not read", page(500), gone, ServerError),

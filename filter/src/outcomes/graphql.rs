@@ -47,11 +47,6 @@ impl GraphqlBody {
         }
     }
 
-    /// Gives up on the rest of the body.
-    pub(super) const fn leave_unread(&mut self) {
-        self.budget = None;
-    }
-
     /// How many bytes of the next part it needs at most.
     pub(super) fn wanted(&self) -> usize {
         self.budget.unwrap_or_default()

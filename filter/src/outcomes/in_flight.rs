@@ -1,13 +1,15 @@
 //! A counted request that has not ended, and what the report, the experiments and the protector learn from it.
 
 use ombre_plan::experiments::Observer;
-use ombre_plan::outcomes::{Batch, Content, CountedRequest, Ending, Remark, Sampler, Shape};
+use ombre_plan::outcomes::{
+    Batch, BodySampler, Content, CountedRequest, Ending, Payload, Remark, Sampler, Shape,
+};
 use ombre_plan::protection::{Ended, Passage, Protector};
 
+use super::backlog::{Backlog, Job, Reservation};
 use super::destination::ClusterNaming;
-use super::ending::{Body, Destination, Head, ending, flag_names};
+use super::ending::{Body, Destination, Head, ending, flag_names, is_local_failure};
 use super::graphql::{GraphqlResult, MissStreaks};
-use super::gzip::InflationBudget;
 use super::origins::AllowedOrigins;
 use super::response::Response;
 use super::stall::StallWatch;
@@ -29,7 +31,8 @@ pub(super) struct Sinks<'s> {
     pub(super) sampler: &'s mut Sampler,
     pub(super) misses: &'s mut MissStreaks,
     pub(super) origins: &'s mut AllowedOrigins,
-    pub(super) inflation: &'s mut InflationBudget,
+    pub(super) bodies: &'s mut BodySampler,
+    pub(super) backlog: &'s mut Backlog<Box<Finished>>,
     pub(super) stalls: &'s StallWatch,
     pub(super) observer: &'s mut Observer,
     pub(super) protector: Option<&'s mut Protector>,
@@ -49,7 +52,6 @@ pub(super) struct InFlight {
     request: CountedRequest,
     naming: ClusterNaming,
     started_us: u64,
-    may_inflate: bool,
     destination: Option<Destination>,
     /// The cluster that has served it in place of its version's.
     misrouted_to: Option<Box<str>>,
@@ -58,17 +60,22 @@ pub(super) struct InFlight {
     counted: Option<Ending>,
 }
 
+/// A request of which Envoy has nothing more to tell. Its body may still have to be decoded.
+#[derive(Debug)]
+pub(super) struct Finished {
+    request: InFlight,
+    destination: Destination,
+    flags: u64,
+    ended_us: u64,
+}
+
 impl InFlight {
     pub(super) fn begin(
-        mut request: CountedRequest,
+        request: CountedRequest,
         naming: ClusterNaming,
         started_us: u64,
         sinks: &mut Sinks<'_>,
     ) -> Self {
-        let may_inflate = sinks.inflation.admits(started_us);
-        if !may_inflate && request.is_graphql() {
-            request.leave_unsampled();
-        }
         request.note_pinned(sinks.batch);
         request.count_displaced(sinks.batch, sinks.sampler);
         let parts = request.experiments();
@@ -84,7 +91,6 @@ impl InFlight {
             request,
             naming,
             started_us,
-            may_inflate,
             destination: None,
             misrouted_to: None,
             response: None,
@@ -99,8 +105,8 @@ impl InFlight {
         buffer: &mut Vec<u8>,
         sinks: &mut Sinks<'_>,
     ) -> Option<Uncacheable> {
-        let inflation = self.may_inflate.then_some(&mut *sinks.inflation);
-        let response = Response::new(host, &mut self.request, head, buffer, inflation);
+        let budgets = (&mut *sinks.bodies, &mut sinks.backlog.accounts);
+        let response = Response::new(host, &mut self.request, head, buffer, budgets);
         let lacks_file = response.may_be_unknown_path()
             && self.request.is_in_release()
             && self.request.is_hashed_asset();
@@ -120,10 +126,10 @@ impl InFlight {
         if let Some(response) = &mut self.response {
             response.on_end(host, &self.request, buffer);
         }
-        let head = self.head();
-        // Saves a host call: no flag makes a failure of a complete success.
+        // Saves a host call: no flag makes a failure of an upstream's complete success.
         let is_clean = self.destination == Some(Destination::Chosen)
-            && head.is_some_and(|it| {
+            && self.response.as_ref().is_some_and(|it| it.is_from_upstream)
+            && self.head().is_some_and(|it| {
                 it.body == Body::Whole && it.is_complete && it.status.is_success()
             });
         let flags = if is_clean {
@@ -137,6 +143,31 @@ impl InFlight {
             None if flags == 0 => return self.end_redirected(host, sinks),
             None => self.locate(host, buffer, sinks),
         };
+        let reservation = self
+            .response
+            .as_ref()
+            .and_then(|it| it.readers.reservation());
+        let (extent, ended_us) = (reservation.map(Reservation::extent), host.now_us());
+        let finished = Finished {
+            request: self,
+            destination,
+            flags,
+            ended_us,
+        };
+        match extent {
+            Some(extent) => sinks.backlog.push(Box::new(finished), extent, ended_us),
+            None => finished.count(sinks),
+        }
+    }
+
+    fn conclude(
+        &mut self,
+        sinks: &mut Sinks<'_>,
+        destination: Destination,
+        flags: u64,
+        now_us: u64,
+    ) {
+        let head = self.head();
         let ending = ending(destination, head, flags);
         if destination.is_outside(flags) {
             self.request.count_elsewhere(sinks.batch, ending);
@@ -150,9 +181,10 @@ impl InFlight {
             }
         };
         if let Some(ending) = ending.filter(is_news) {
-            self.count(sinks, ending, flags, host.now_us());
+            self.count(sinks, ending, flags, now_us);
         }
-        if let Some(head) = head {
+        // A success that Envoy has made up reaches no goal.
+        if let Some(head) = head.filter(|it| !it.status.is_success() || !is_local_failure(flags)) {
             sinks.observer.on_status(
                 self.request.experiments(),
                 self.request.route(),
@@ -294,12 +326,26 @@ impl InFlight {
         flags: u64,
         latency: u64,
     ) {
-        let json = self.response.as_mut().and_then(Response::take_json);
+        let payload = self
+            .response
+            .as_mut()
+            .and_then(|it| it.take_payload(&self.request));
         let response = self.response.as_ref();
         let remark = response.and_then(|it| it.remark(&self.request, ending));
         let remark = self.request.remark(remark);
         let request = &mut self.request;
-        if request.is_expected(ending, response.map_or(0, Response::code)) {
+        let is_expected = request.is_expected(ending, response.map_or(0, Response::code));
+        // An error of the policy is counted as such, and has another structure on purpose.
+        let is_compared = ending == Ending::Ok && self.destination == Some(Destination::Chosen);
+        if let Some(payload) = payload.filter(|_| is_compared) {
+            let payload = match payload {
+                Payload::Corrupt => payload,
+                _ if is_expected => Payload::Other,
+                _ => payload,
+            };
+            request.report_body(sinks.batch, sinks.sampler, payload, latency);
+        }
+        if is_expected {
             return request.count_expected(sinks.batch, sinks.sampler, ending, latency);
         }
         let request = &self.request;
@@ -308,13 +354,6 @@ impl InFlight {
             .filter(|shape| self.is_comparable(*shape, remark));
         request.count_shaped(sinks.batch, ending, latency, shape);
         request.sample(sinks.batch, sinks.sampler, ending, latency, shape);
-        if let Some(reader) = json.filter(|_| self.destination == Some(Destination::Chosen)) {
-            let structure = reader.conclude();
-            // An error of the policy is counted as such, and has another structure on purpose.
-            if ending == Ending::Ok || structure.is_none() {
-                request.report_json(sinks.batch, sinks.sampler, structure, latency);
-            }
-        }
         if ending == Ending::ClientError {
             request.count_status(
                 sinks.batch,
@@ -419,6 +458,19 @@ impl InFlight {
             head.body = Body::Stream;
         }
         ending(destination, Some(head), 0)
+    }
+}
+
+impl Finished {
+    pub(super) fn count(mut self, sinks: &mut Sinks<'_>) {
+        self.request
+            .conclude(sinks, self.destination, self.flags, self.ended_us);
+    }
+}
+
+impl Job for Box<Finished> {
+    fn step(&mut self) -> Option<usize> {
+        self.request.response.as_mut()?.readers.decode_step()
     }
 }
 

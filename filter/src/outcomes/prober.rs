@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use ombre_plan::outcomes::{Batch, Signal};
-use ombre_plan::probe::{Pace, Probe};
+use ombre_plan::probe::{Pace, Probe, Shown};
 
 use crate::host::{CallError, Uploads};
 
@@ -33,6 +33,8 @@ struct Running {
     failure: Option<u16>,
     /// When the last call that succeeded was sent.
     passed_ms: Option<u64>,
+    /// The build that the last answer has shown.
+    shown: Option<Shown>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -61,6 +63,7 @@ impl Prober {
                     progress: Progress::Unknown,
                     failure: None,
                     passed_ms: None,
+                    shown: None,
                 });
             }
         }
@@ -76,7 +79,10 @@ impl Prober {
             return;
         };
         running.call = None;
-        if running.probe.request.accepts(status, body) {
+        let is_accepted = running.probe.request.accepts(status, body);
+        let evidence = running.probe.evidence.as_ref().filter(|_| is_accepted);
+        running.shown = evidence.and_then(|it| it.shown(&body()));
+        if is_accepted && running.shown != Some(Shown::Stale) {
             running.progress = running.after_success();
             running.passed_ms = Some(running.sent_ms);
         } else {
@@ -98,6 +104,11 @@ impl Prober {
 impl Running {
     fn report(&self, report: &mut Batch) {
         let Probe { service, id, .. } = &self.probe;
+        match self.shown {
+            Some(Shown::Deployed) => report.signal(service, Signal::Deployed(*id)),
+            Some(Shown::Stale) => report.signal(service, Signal::Stale(*id)),
+            None => {}
+        }
         match self.progress {
             Progress::Unknown => {}
             Progress::Ready => report.signal(service, Signal::Ready(*id)),
@@ -180,7 +191,7 @@ mod tests {
     /// Probes a cluster whose hosts answer in turn, each after `ms`. Returns the calls, and the last report's signals.
     fn probe_for(ticks: u32, call: Call, hosts: &[&str], ms: u64) -> (usize, Vec<Signal>) {
         let mut plan = PlanBuilder::default();
-        plan.probe_with("shop", "canary", 7, call);
+        plan.probe("shop", "canary", 7, call, None);
         let body = plan.finish().encode(&DecisionTable::default());
         let (revision, mut active) = (Revision::new(1), ActivePlan::default());
         active

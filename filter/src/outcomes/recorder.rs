@@ -2,15 +2,18 @@
 
 use ombre_plan::experiments::Observer;
 use ombre_plan::monitoring::Census;
-use ombre_plan::outcomes::{Batch, CountedRequest, Sampler, Traffic};
+use ombre_plan::outcomes::{
+    Batch, BodySampler, CountedRequest, Handshake, Sampler, StreamCheck, Traffic,
+};
 use ombre_plan::protection::{Passage, Protection, Protector, StateStore};
 
+use super::backlog::Backlog;
 use super::destination::ClusterNaming;
 use super::graphql::MissStreaks;
-use super::gzip::InflationBudget;
-use super::in_flight::{InFlight, Sinks, Uncacheable};
+use super::in_flight::{Finished, InFlight, Sinks, Uncacheable};
 use super::origins::AllowedOrigins;
 use super::stall::StallWatch;
+use super::streams::{StreamCloser, Streams};
 use crate::entry::forbid_storing;
 use crate::host::{Clock, Exchange, ExchangeText, HttpResponse};
 use crate::request_table::RequestTable;
@@ -32,7 +35,9 @@ pub struct Recorder {
     sampler: Sampler,
     misses: MissStreaks,
     origins: AllowedOrigins,
-    inflation: InflationBudget,
+    bodies: BodySampler,
+    backlog: Backlog<Box<Finished>>,
+    streams: Streams,
     stalls: StallWatch,
     /// Of the current response.
     uncacheable: Option<Uncacheable>,
@@ -84,6 +89,16 @@ impl Recorder {
         );
     }
 
+    /// A request for a stream begins. Without a `closer`, no release can make its client reconnect.
+    pub fn on_handshake(
+        &mut self,
+        id: u64,
+        handshake: Handshake,
+        closer: Option<Box<dyn StreamCloser>>,
+    ) {
+        self.streams.begin(id, handshake, closer);
+    }
+
     /// The head of a response has come, from the upstream or from Envoy.
     pub fn on_response_headers(&mut self, host: &impl Exchange, id: u64) {
         self.on_response_head(host, id, &mut Vec::new());
@@ -92,6 +107,7 @@ impl Recorder {
     /// The same. Leaves the headers in `head` if it has read them all, and otherwise nothing.
     pub(crate) fn on_response_head(&mut self, host: &impl Exchange, id: u64, head: &mut Vec<u8>) {
         head.clear();
+        self.streams.on_head(host, id, &mut self.buffer);
         let (in_flight, buffer, mut sinks) = self.parts();
         self.uncacheable = in_flight
             .get_mut(&id)
@@ -122,7 +138,13 @@ impl Recorder {
             .get_mut(&id)
             .and_then(|open| open.response.as_mut())
         {
-            response.on_data(host, bytes, is_last, &mut self.buffer, &mut self.inflation);
+            response.on_data(
+                host,
+                bytes,
+                is_last,
+                &mut self.buffer,
+                &self.backlog.accounts,
+            );
         }
     }
 
@@ -139,6 +161,7 @@ impl Recorder {
 
     /// A request has ended, in whichever way.
     pub fn on_end(&mut self, host: &impl Exchange, id: u64) {
+        self.streams.on_end(host, id);
         let (in_flight, buffer, mut sinks) = self.parts();
         if let Some(open) = in_flight.remove(&id) {
             open.end(host, buffer, &mut sinks);
@@ -150,8 +173,28 @@ impl Recorder {
         self.stalls.tick(now_us);
     }
 
-    /// The requests that have ended since the last call, and those that have been open for too long to wait for.
+    /// Adds the streams of these releases to the next [`Self::take`], and returns those to close. Call it at every tick.
+    pub fn follow_streams(
+        &mut self,
+        checks: &[StreamCheck],
+        now_us: u64,
+    ) -> Vec<Box<dyn StreamCloser>> {
+        self.streams.follow(checks, &mut self.ended, now_us)
+    }
+
+    /// Counts the requests that wait for their bodies, because no tick follows.
+    pub fn skip_backlog(&mut self) {
+        for finished in self.backlog.drain() {
+            finished.count(&mut self.parts().2);
+        }
+    }
+
+    /// The requests that have ended since the last call, and those that have been open for too long to wait for. It
+    /// decodes as many bodies as one [`TICK`](super::TICK) allows.
     pub fn take(&mut self, now_us: u64) -> Batch {
+        for finished in self.backlog.work(now_us) {
+            finished.count(&mut self.parts().2);
+        }
         if now_us.abs_diff(self.swept_us) >= SWEEP_US {
             self.swept_us = now_us;
             let (in_flight, _, mut sinks) = self.parts();
@@ -183,7 +226,8 @@ impl Recorder {
             sampler: &mut self.sampler,
             misses: &mut self.misses,
             origins: &mut self.origins,
-            inflation: &mut self.inflation,
+            bodies: &mut self.bodies,
+            backlog: &mut self.backlog,
             stalls: &self.stalls,
             observer: &mut self.observer,
             protector: self.protector.as_mut(),

@@ -2,7 +2,7 @@
 
 use ombre_plan::decisions::DecisionTable;
 use ombre_plan::document::Revision;
-use ombre_plan::outcomes::{Remark, Report, sample_of};
+use ombre_plan::outcomes::{Payload, Remark, Report, sample_of};
 use ombre_plan::switches::Switches;
 
 use super::Recorder;
@@ -161,7 +161,10 @@ fn report_has_the_structure_of_json_but_no_key_or_value() {
         );
         let batch = Report::decode(&bytes).unwrap().batch;
         let bodies = batch.bodies().iter();
-        let fields = bodies.filter_map(|it| Some(it.structure.as_ref()?.fields().len()));
+        let fields = bodies.filter_map(|it| match &it.payload {
+            Payload::Json(structure) => Some(structure.fields().len()),
+            _ => None,
+        });
         assert_eq!(
             Vec::from_iter(fields),
             Vec::from_iter(is_sampled.then_some(5)),

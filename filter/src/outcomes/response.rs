@@ -1,14 +1,16 @@
-//! Follows a response from its head to its end. It reads a body only for the policy's and GraphQL's errors, for the sample
-//! of JSON, for a status in its last frame, and for the prefix of the first gRPC message, which has its length.
+//! Follows a response from its head to its end. It reads a body only for the policy's and GraphQL's errors, for the sample,
+//! for a status in its last frame, and for the prefix of the first gRPC message, which has its length.
 
 use ombre_plan::headers::HeaderMap;
-use ombre_plan::json::StructureReader;
-use ombre_plan::outcomes::{Content, CountedRequest, Ending, ErrorRule, Remark, Shape};
+use ombre_plan::outcomes::{
+    BodyCheck, BodySampler, Content, CountedRequest, Ending, ErrorRule, Payload, Remark, Shape,
+};
 
-use super::body_readers::BodyReaders;
+use super::backlog::Accounts;
+use super::body_readers::{BodyReaders, Loss};
+use super::decoder::Encoding;
 use super::ending::{Body, Head};
 use super::graphql::{GraphqlBody, GraphqlResult};
-use super::gzip::InflationBudget;
 use super::status_frame::StatusFrame;
 use crate::host::{Exchange, ExchangeText};
 
@@ -20,7 +22,11 @@ pub(super) struct Response {
     head: Head,
     content: Content,
     is_encoded: bool,
-    readers: BodyReaders,
+    /// Whether an upstream is known to have sent it. Envoy can give its own replies any status.
+    pub(super) is_from_upstream: bool,
+    /// Set if it is in the sample.
+    check: Option<BodyCheck>,
+    pub(super) readers: BodyReaders,
     cors: Cors,
     /// For a preflight that passes: its call, and whether that may have credentials.
     pub(super) credentialed_call: Option<(u64, bool)>,
@@ -43,13 +49,12 @@ enum Cors {
 }
 
 impl Response {
-    /// `inflation` is `None` if the budget has not admitted the request.
     pub(super) fn new(
         host: &impl Exchange,
         request: &mut CountedRequest,
         headers: &mut Vec<u8>,
         buffer: &mut Vec<u8>,
-        inflation: Option<&mut InflationBudget>,
+        (sampler, accounts): (&mut BodySampler, &mut Accounts),
     ) -> Self {
         host.response_head(headers);
         let read = |name, buffer: &mut _| read_header(host, headers, name, buffer);
@@ -73,22 +78,26 @@ impl Response {
         let last_frame =
             (head.body == Body::Framed && reads_body).then(|| Box::new(StatusFrame::new(buffer)));
         let graphql = GraphqlBody::of(request, head.code, buffer);
+        let is_text = is_plain_text(content, buffer);
         let is_encoded = is_described && (head.body == Body::Whole || graphql.is_some()) && {
             read("content-encoding", buffer);
-            !buffer.is_empty() && !buffer.eq_ignore_ascii_case(b"identity")
+            buffer.make_ascii_lowercase();
+            !matches!(&**buffer, b"" | b"identity")
         };
-        // A subscription would keep its inflater for hours.
-        let is_gzip =
-            is_encoded && head.body == Body::Whole && buffer.eq_ignore_ascii_case(b"gzip");
+        let encoding = is_encoded.then(|| Encoding::named(buffer));
         let is_file = || {
             ["last-modified", "accept-ranges"].into_iter().any(|name| {
                 read(name, buffer);
                 !buffer.is_empty()
             })
         };
-        let has_json = is_success && content == Content::Json && head.body == Body::Whole;
-        let is_compared = has_json && inflation.is_some();
-        let mut json = is_compared.then(|| request.json_reader(is_file)).flatten();
+        // A range is no whole body.
+        let is_whole = is_success && status != 206 && head.body == Body::Whole;
+        let check = is_whole
+            .then(|| request.sample_body(sampler, is_file))
+            .flatten();
+        let has_json = check == Some(BodyCheck::Json) && content == Content::Json;
+        let mut json = has_json.then(|| request.json_reader()).flatten();
         if let Some(reader) = json.as_mut().filter(|_| is_problem) {
             reader.note_problem();
         }
@@ -96,6 +105,13 @@ impl Response {
         if head.body == Body::Grpc && reads_body {
             readers.keep_start(GRPC_PREFIX);
         }
+        if check.is_some() && is_text {
+            readers.expect_text();
+        }
+        let is_from_upstream = is_success && {
+            read("x-envoy-upstream-service-time", buffer);
+            !buffer.is_empty()
+        };
         let is_checked = is_success && request.is_cross_origin();
         let cors = if is_checked && !passes_cors(host, request, headers, buffer) {
             Cors::Pending
@@ -110,6 +126,8 @@ impl Response {
             head,
             content,
             is_encoded,
+            is_from_upstream,
+            check,
             readers,
             cors,
             bytes: 0,
@@ -121,12 +139,24 @@ impl Response {
             response.read_grpc_status(host, ExchangeText::Header, buffer);
         }
         response.select_rules(host, request, buffer);
-        if is_encoded {
-            let inflation = inflation.filter(|_| is_gzip && response.needs_body(request));
-            let inflater = inflation.and_then(InflationBudget::open);
-            response.readers.decode_with(inflater);
+        match encoding {
+            Some(Some(encoding)) => response.collect(encoding, request, accounts),
+            Some(None) => response.readers.lose(Loss::UnknownEncoding),
+            None => {}
         }
         response
+    }
+
+    /// Copies a compressed body, if it is needed and there is room. A subscription would keep its copy for hours.
+    fn collect(&mut self, encoding: Encoding, request: &CountedRequest, accounts: &mut Accounts) {
+        let is_needed = self.head.body == Body::Whole && self.needs_body(request);
+        match is_needed
+            .then(|| accounts.reserve(request.service_key()))
+            .flatten()
+        {
+            Some(reservation) => self.readers.decode(encoding, reservation),
+            None => self.readers.lose(Loss::Skipped),
+        }
     }
 
     pub(super) fn on_data(
@@ -135,10 +165,10 @@ impl Response {
         bytes: usize,
         is_last: bool,
         buffer: &mut Vec<u8>,
-        inflation: &mut InflationBudget,
+        accounts: &Accounts,
     ) {
         if bytes > 0 {
-            self.read_part(host, bytes, buffer, inflation);
+            self.read_part(host, bytes, buffer, accounts);
         }
         if is_last {
             self.complete();
@@ -150,7 +180,7 @@ impl Response {
         host: &impl Exchange,
         bytes: usize,
         buffer: &mut Vec<u8>,
-        inflation: &mut InflationBudget,
+        accounts: &Accounts,
     ) {
         self.bytes += bytes as u64;
         if self.head.body != Body::Whole && self.first_data_us.is_none() {
@@ -165,7 +195,7 @@ impl Response {
             }
         }
         let copy_start = |length, buffer: &mut _| host.body_start(length, buffer);
-        self.readers.on_part(bytes, copy_start, buffer, inflation);
+        self.readers.on_part(bytes, copy_start, buffer, accounts);
     }
 
     fn complete(&mut self) {
@@ -189,6 +219,9 @@ impl Response {
         request: &CountedRequest,
         buffer: &mut Vec<u8>,
     ) {
+        if !self.head.is_complete && self.readers.reservation().is_some() {
+            self.readers.lose(Loss::Skipped);
+        }
         if self.cors == Cors::Pending && !passes_cors(host, request, &[], buffer) {
             self.cors = Cors::Refused;
         }
@@ -204,16 +237,26 @@ impl Response {
     }
 
     pub(super) fn graphql_result(&self) -> Option<GraphqlResult> {
-        self.readers.graphql.as_deref().map(GraphqlBody::result)
+        self.readers.graphql_result()
     }
 
-    /// The reader of its JSON, if it is in the sample and has a body.
-    pub(super) fn take_json(&mut self) -> Option<Box<StructureReader>> {
-        let mut reader = self.readers.json.take().filter(|_| self.bytes > 0)?;
-        if !self.head.is_complete {
-            reader.leave_unread();
-        }
-        Some(reader)
+    /// What it has carried, if it is in the sample and that is known.
+    pub(super) fn take_payload(&mut self, request: &CountedRequest) -> Option<Payload> {
+        let check = self.check.take().filter(|_| self.head.is_complete)?;
+        let json = self.readers.take_json().filter(|_| self.bytes > 0);
+        let may_lack_json =
+            check == BodyCheck::Encoding || self.head.code == 204 && request.may_get_no_content();
+        Some(
+            match (self.readers.loss().filter(|_| self.bytes > 0), json) {
+                (Some(Loss::Corrupt), _) => Payload::Corrupt,
+                (Some(Loss::UnknownEncoding), _) => Payload::UnknownEncoding,
+                (Some(Loss::Skipped), Some(_)) => Payload::Unread,
+                (None, Some(reader)) => reader.conclude().map_or(Payload::Unread, Payload::Json),
+                (_, None) if !may_lack_json => Payload::NoJson,
+                (Some(Loss::Skipped), None) => return None,
+                (None, None) => Payload::Other,
+            },
+        )
     }
 
     /// Its head, with the policy's own errors.
@@ -339,11 +382,10 @@ impl Response {
     }
 
     /// A call that only may be GraphQL is read for a miss, which is too short to be compressed.
-    const fn needs_body(&self, request: &CountedRequest) -> bool {
-        let readers = &self.readers;
-        readers.json.is_some()
-            || readers.keeps_start()
-            || readers.graphql.is_some() && request.is_graphql()
+    fn needs_body(&self, request: &CountedRequest) -> bool {
+        self.check.is_some()
+            || self.readers.keeps_start()
+            || self.graphql_result().is_some() && request.is_graphql()
     }
 
     const fn is_call(&self) -> bool {
@@ -361,6 +403,13 @@ impl Response {
             self.head.set_grpc_status(code);
         }
     }
+}
+
+/// Whether clients take such a body as it is. Servers give `text/plain` to any file that they do not know, archives too.
+fn is_plain_text(content: Content, content_type: &[u8]) -> bool {
+    const CODE: [&[u8]; 3] = [b"text/css", b"text/javascript", b"application/javascript"];
+    matches!(content, Content::Html | Content::Json)
+        || CODE.iter().any(|it| content_type.starts_with(it))
 }
 
 fn passes_cors(

@@ -134,6 +134,7 @@ impl SharedOutcomes {
 
     /// This VM ends: another one reports what it has counted.
     pub fn on_end(&mut self, host: &(impl SharedMemory + Uploads)) {
+        self.recorder.skip_backlog();
         let counted = self.recorder.take(host.now_us());
         self.hand_in(host, counted);
         self.lease.release(host);

@@ -6,6 +6,7 @@ use std::sync::LazyLock;
 
 use ombre_filter::stream::Flow;
 
+use super::closer::Scheduler;
 use super::logger::EnvoyLog;
 use super::{
     Buffer, Header, Host, MainThread, Opaque, SUCCESS, bootstrap_extension_config_define_counter,
@@ -94,6 +95,8 @@ hooks! {
         0
     }
 
+    fn http_filter_scheduled(envoy: Opaque, _: Opaque, _: u64) { unsafe { Scheduler::on_scheduled(envoy) } }
+
     fn http_filter_stream_complete(envoy: Opaque, _: Opaque) {
         let host = Host::of_request(envoy);
         outcomes::record(|recorder| recorder.on_end(&host, host.id()));
@@ -138,7 +141,7 @@ hooks! {
 hooks! { unused:
     http_filter_request_body http_filter_request_trailers
     http_filter_local_reply http_filter_destroy
-    http_filter_scheduled http_filter_config_scheduled http_filter_http_callout_done http_filter_http_stream_headers
+    http_filter_config_scheduled http_filter_http_callout_done http_filter_http_stream_headers
     http_filter_http_stream_data http_filter_http_stream_trailers http_filter_http_stream_complete
     http_filter_http_stream_reset http_filter_downstream_above_write_buffer_high_watermark
     http_filter_downstream_below_write_buffer_low_watermark

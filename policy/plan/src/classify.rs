@@ -9,6 +9,7 @@ mod disabled;
 mod diversion;
 mod downstream;
 mod evaluation;
+mod handshake;
 mod member;
 mod migration;
 mod ranking;

@@ -7,7 +7,7 @@ mod stream;
 mod structure;
 
 pub use reader::StructureReader;
-pub use rules::{JsonRules, is_field_name};
+pub use rules::{JsonRules, KeySeed, is_field_name};
 pub use stream::{JsonStream, Visitor};
 pub use structure::{Field, Kind, Kinds, Step, Structure};
 

@@ -1,12 +1,14 @@
 //! Readiness probes: the calls by which a filter finds out whether Envoy can reach a slot.
 
 mod check;
+mod evidence;
 
 use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
 pub use check::{Pace, ProbeOptions, ReadyCheck};
+pub use evidence::{BuildEvidence, Shown, is_distinct};
 
 const LONGEST_URL: usize = 1024;
 /// How much of a response is searched for the build's ID.
@@ -29,6 +31,9 @@ pub struct Probe {
     /// These travel in a section of their own, which earlier filters skip.
     #[serde(skip)]
     pub options: ProbeOptions,
+    /// The same.
+    #[serde(skip)]
+    pub evidence: Option<BuildEvidence>,
 }
 
 /// A `GET`, and the response that means ready.

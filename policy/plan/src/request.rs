@@ -38,9 +38,10 @@ pub(crate) enum Field {
     Version,
     Cluster,
     Color,
+    Upgrade,
 }
 
-const FIELDS: usize = 12;
+const FIELDS: usize = 13;
 
 impl Field {
     #[inline(always)]
@@ -58,6 +59,7 @@ impl Field {
             b"x-api-version" => Self::Version,
             b"x-ombre-cluster" => Self::Cluster,
             b"x-envoy-traffic-color" => Self::Color,
+            b"upgrade" => Self::Upgrade,
             _ => return None,
         })
     }

@@ -286,7 +286,7 @@ impl<'a> Routed<'a> {
     }
 
     /// Whether the policy lets the filter change more headers than routing needs.
-    pub fn informs_upstream(&self) -> bool {
+    pub(crate) fn informs_upstream(&self) -> bool {
         self.service.extension.sent == SentHeaders::All
     }
 

@@ -1,7 +1,8 @@
 //! `bench/run scoreboard [FROM..TO] [ROW] [init|cap|no-deadline|statistics]`: what clients lose in simulated releases,
 //! beside a plain deployment and no deployment. With a ROW, it runs only the rows whose names contain that. The ROW
-//! `commits` prints the table of ordinary commits instead, and `json` that of changes in JSON. `large [FILE]` prints that of
-//! a large API, whose paths may come from a file with lines such as `GET /repos/{owner}/{repo}/issues/{id}`.
+//! `commits` prints the table of ordinary commits instead, `json [RATE]` that of changes in JSON, and `properties [RATE]` that
+//! of access checks, encodings and few callers. `large [FILE]` prints that of a large API,
+//! whose paths may come from a file with lines such as `GET /repos/{owner}/{repo}/issues/{id}`.
 #![expect(
     clippy::expect_used,
     clippy::indexing_slicing,
@@ -18,6 +19,8 @@ mod fingerprint;
 mod json_api;
 #[path = "../tests/user_worlds/large_api.rs"]
 mod large_api;
+#[path = "../tests/user_worlds/properties.rs"]
+mod properties;
 #[expect(dead_code, reason = "the tests use the rest")]
 #[path = "../tests/random.rs"]
 mod random;
@@ -125,6 +128,10 @@ fn measure() -> Option<()> {
         print_json(seeds, argument(2, "20").parse().ok()?);
         return Some(());
     }
+    if argument(1, "") == "properties" {
+        print_properties(seeds, argument(2, "20").parse().ok()?);
+        return Some(());
+    }
     if argument(1, "") == "large" {
         let templates = match arguments.get(2) {
             Some(file) => Vec::from_iter(
@@ -201,14 +208,12 @@ fn print(name: &str, scores: &[Score]) {
 
 /// `rate` is the number of requests in a second.
 fn print_json(seeds: Range<u64>, rate: f64) {
-    println!(
-        "| Change | `json` | Promoted | With a warning | Refused | Users of its endpoint, median | 95% |"
-    );
-    println!("|{}", " --- |".repeat(7));
+    println!("| Change | `json` | Promoted | Refused | Users of its endpoint, median | 95% |");
+    println!("|{}", " --- |".repeat(6));
     let all = [&Change::HARMLESS[..], &Change::BUGS, &Change::BLANKS].concat();
     let lenient = all.into_iter().map(|it| (it, "true"));
     for (change, mode) in lenient.chain(Change::BLANKS.map(|it| (it, "strict"))) {
-        let (mut reached, mut warned) = (Vec::new(), 0);
+        let mut reached = Vec::new();
         let api = if mode == "strict" {
             Api::strict
         } else {
@@ -219,8 +224,6 @@ fn print_json(seeds: Range<u64>, rate: f64) {
             api.rate = rate;
             if api.release() != Verdict::Promoted {
                 reached.push(api.reached.len());
-            } else if !api.site.member().json_warnings().is_empty() {
-                warned += 1;
             }
         }
         reached.sort_unstable();
@@ -230,7 +233,24 @@ fn print_json(seeds: Range<u64>, rate: f64) {
         });
         let promoted = seeds.clone().count() - reached.len();
         let refused = reached.len();
-        println!("| {change:?} | {mode} | {promoted} | {warned} | {refused} | {median} | {most} |");
+        println!("| {change:?} | {mode} | {promoted} | {refused} | {median} | {most} |");
+    }
+}
+
+fn print_properties(seeds: Range<u64>, rate: f64) {
+    println!("| World | Promoted | Refused | Verdict, median s |");
+    println!("|{}", " --- |".repeat(4));
+    let bugs = properties::BUGS.map(|(name, setup, _)| (name, setup));
+    for (name, setup) in properties::HARMLESS.into_iter().chain(bugs) {
+        let (mut promoted, mut seconds) = (0, Vec::new());
+        for seed in seeds.clone() {
+            let mut api = properties::world(seed, rate, setup);
+            promoted += usize::from(api.release() == Verdict::Promoted);
+            seconds.push(api.site.second);
+        }
+        seconds.sort_unstable();
+        let (refused, median) = (seconds.len() - promoted, seconds[seconds.len() / 2]);
+        println!("| {name} | {promoted} | {refused} | {median} |");
     }
 }
 

@@ -11,6 +11,7 @@
 
 mod command;
 mod home;
+mod identity;
 mod job_table;
 mod jobs;
 mod note;
@@ -82,6 +83,8 @@ pub struct Slots {
     is_home_early: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     roll: Option<roll::Roll>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    shown: Option<identity::ShownBuild>,
     /// The builds whose release has ended, newest first.
     ended: Vec<Build>,
     serial: Serial,
@@ -158,6 +161,7 @@ impl Slots {
             spare_failed: None,
             is_home_early: false,
             roll: None,
+            shown: None,
             ended: Vec::new(),
             serial: Serial::default(),
             expected: Vec::new(),

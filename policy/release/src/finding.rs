@@ -153,14 +153,16 @@ impl Finding {
             (Check::Shape, Measure::Other) => {
                 "lacked a valid Access-Control-Allow-Origin".to_owned()
             }
-            _ if self.is_about_json() => "got JSON with a lost field or a failure".to_owned(),
+            _ if self.is_about_contract() => {
+                "got a response that breaks the stable build's contract".to_owned()
+            }
             (_, measure) => measure.to_string(),
         }
     }
 
-    /// Whether the JSON at its endpoint has lost a field, or reports a failure. It then counts users, not requests.
+    /// Whether its endpoint has lost something that clients rely on, such as a field. It then counts users, not requests.
     #[must_use]
-    pub const fn is_about_json(&self) -> bool {
+    pub const fn is_about_contract(&self) -> bool {
         matches!((self.check, self.measure), (Check::Route, Measure::Other))
     }
 

@@ -112,6 +112,10 @@ impl Fleet {
     pub fn know_terms(&mut self, terms: impl Fn(&str) -> Terms) {
         for (service, member) in &mut self.members {
             member.terms = terms(service);
+            if member.terms.has_default_json && !member.release.record.has_default_json {
+                member.terms.compares_json = false;
+                member.terms.tolerates_blank_json = false;
+            }
         }
     }
 
@@ -136,10 +140,10 @@ impl Fleet {
         }
     }
 
-    /// Takes the JSON that filters have reported since the last call. Call it before [`Fleet::tick`].
-    pub fn observe_json(&mut self, bodies: &[SampledBody], now: Moment) {
+    /// Takes the sampled bodies and streams that filters have reported since the last call. Call it before [`Fleet::tick`].
+    pub fn observe_bodies(&mut self, bodies: &[SampledBody], now: Moment) {
         for member in self.members.values_mut() {
-            member.observe_json(bodies, now);
+            member.observe_bodies(bodies, now);
         }
     }
 

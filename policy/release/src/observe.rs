@@ -4,11 +4,11 @@
 
 pub(crate) mod availability;
 mod capacity;
+pub(crate) mod contract;
 mod critical;
 pub mod evidence;
 mod hosts;
 mod input;
-pub(crate) mod json;
 mod judging;
 pub mod lane;
 pub(crate) mod outage;
@@ -34,11 +34,11 @@ use crate::tick::{Side, Sides};
 use crate::view::ReleaseView;
 use availability::Availability;
 use capacity::Capacity;
+use contract::Contract;
 use critical::CriticalRoutes;
 use evidence::EvidenceStage;
 use hosts::HostWatch;
 pub use input::{ReleaseSamples, RouteSamples, Samples};
-use json::JsonComparison;
 pub(crate) use judging::add_finding;
 use routing::RoutingWatch;
 use slowness::Slowness;
@@ -55,7 +55,7 @@ pub(crate) struct Observations {
     /// Gets the other requests too, which can show an outage.
     outage_judge: Judge,
     pub(crate) critical: CriticalRoutes,
-    pub(crate) json: JsonComparison,
+    pub(crate) contract: Contract,
     pub(crate) availability: Availability,
     pub(crate) slowness: Slowness,
     pub(crate) capacity: Capacity,
@@ -85,7 +85,7 @@ impl Observations {
             judge,
             outage_judge: Judge::of_outages(&spec.settings),
             critical: CriticalRoutes::default(),
-            json: JsonComparison::default(),
+            contract: Contract::default(),
             availability: Availability::default(),
             slowness: Slowness::default(),
             capacity: Capacity::default(),
@@ -121,7 +121,7 @@ impl Observations {
             terms: view.terms,
             share,
             is_split: share > Share::ZERO && share < Share::FULL && !is_volume_skewed,
-            json_endpoints: self.json.read_endpoints(),
+            json_endpoints: self.contract.read_endpoints(),
             now,
         }
     }
@@ -132,7 +132,7 @@ impl Observations {
         view: ReleaseView<'_>,
         finding: &Finding,
     ) -> Option<Sides<Count>> {
-        if finding.is_about_json() {
+        if finding.is_about_contract() {
             return Some(Sides {
                 candidate: finding.candidate,
                 stable: finding.reference,
@@ -226,7 +226,7 @@ impl Observations {
         self.outage_judge = Judge::of_outages(&next.settings);
         self.evidence.forget_candidate();
         self.critical = CriticalRoutes::default();
-        self.json = JsonComparison::default();
+        self.contract = Contract::default();
         self.restart_profiles(view.release, previous);
     }
 
@@ -237,7 +237,7 @@ impl Observations {
         self.evidence.forget_candidate();
         self.routing.forget_candidate();
         self.critical = CriticalRoutes::default();
-        self.json = JsonComparison::default();
+        self.contract = Contract::default();
         self.availability = Availability::default();
         self.slowness = Slowness::default();
         self.capacity = Capacity::default();

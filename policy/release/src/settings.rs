@@ -3,6 +3,7 @@
 
 mod defaults;
 
+use ombre_plan::json::KeySeed;
 use ombre_plan::share::Share;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -100,8 +101,16 @@ pub struct Terms {
     pub has_json_errors: bool,
     /// Whether the JSON of both builds is compared.
     pub compares_json: bool,
-    /// Whether JSON may lack data, as that of a new process does: by nulls, empty lists or its size.
+    /// Whether that is so only by default.
+    pub has_default_json: bool,
+    /// The seed of the hashes of its keys.
+    pub key_seed: KeySeed,
+    /// Whether JSON may be smaller, as that of a new process is. Its nulls and empty lists are compared instead.
     pub tolerates_blank_json: bool,
+    /// Whether those roll a build back at once, without the time to fill.
+    pub is_strict: bool,
+    /// Whether no stream may be closed to see its client at the candidate.
+    pub keeps_streams: bool,
     /// Whether a front has moved requests away from the stable version.
     pub has_stable_failed_over: bool,
     /// Whether that may be only for a restart. Its users are served, and need no fix yet.

@@ -46,6 +46,11 @@ impl<'a> ReleaseView<'a> {
         self.spec.rules.ramp != Ramp::Unguarded
     }
 
+    /// Whether two different builds have users, whose responses are compared.
+    pub(crate) fn is_compared(self) -> bool {
+        self.is_judged() && !self.terms.is_return && self.release.has_users()
+    }
+
     /// The findings of the last judgement.
     pub(crate) fn findings(self) -> &'a [Finding] {
         self.judgement.map_or(&[], |judgement| &judgement.findings)

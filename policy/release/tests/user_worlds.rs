@@ -19,6 +19,7 @@ mod json_api;
 mod large;
 mod large_api;
 mod ordinary;
+mod properties;
 mod real_evidence;
 mod scenario;
 mod scoreboard;

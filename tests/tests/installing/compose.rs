@@ -49,7 +49,7 @@ impl Host {
             .await
             .with_context(|| engine.log_tail())?;
         let import = format!(
-            "{}/tests/stand-in-images {} {} stable-alpine mainline-alpine one broken cancelled slow unwanted fix",
+            "{}/tests/stand-in-images {} {} stable-alpine 1.29-alpine one broken cancelled slow unwanted fix",
             binaries::workspace().display(),
             binaries::envoy()?.display(),
             binaries::ombre()?.display()
@@ -159,7 +159,7 @@ async fn follow_the_manual(host: &mut Host) -> Result<()> {
     .await?;
     host.run("docker compose up --detach ombre envoy home", "")
         .await?;
-    host.rests_on("mainline-alpine").await?;
+    host.rests_on("1.29-alpine").await?;
     host.run(
         "docker compose down; echo [$(docker ps --all --quiet)]",
         "[]",
@@ -168,7 +168,7 @@ async fn follow_the_manual(host: &mut Host) -> Result<()> {
     host.run("docker compose up --detach", "").await?;
     host.prints("ombre doctor", "all Envoys are up to date")
         .await?;
-    host.rests_on("mainline-alpine").await
+    host.rests_on("1.29-alpine").await
 }
 
 mod long {

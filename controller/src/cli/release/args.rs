@@ -91,11 +91,12 @@ pub(super) struct StepArgs {
     #[arg(long)]
     pub(super) wait: bool,
 
-    /// Release the build again even if it has failed, or was undone or replaced.
+    /// Release the build again even if it has failed, was undone or replaced, or has an ID such as `latest`.
     #[arg(long, requires = "build")]
     pub(super) retry: bool,
     /// An intended change of this build, whose responses are not compared: `[METHOD] PATH [[only] STATUS]`, like
-    /// `GET /legacy/** 404`. Repeatable. `OMBRE_EXPECT` adds more, one a line.
+    /// `GET /legacy/** 404`, or `PATH opened`, `field NAME`, `empty [PATH] NAME` or `slower`. Repeatable.
+    /// `OMBRE_EXPECT` adds more, one a line.
     #[arg(long, value_name = "CHANGE", conflicts_with_all = ["idle", "undo"])]
     pub(super) expect: Vec<String>,
     /// The slot that the build was deployed to. The command fails unless that is the idle slot.

@@ -29,6 +29,8 @@ struct Obstacle {
     envoys: Vec<String>,
     /// Since when the slot has passed its probe wherever it answers.
     partly_ready: Option<Instant>,
+    /// Whether its response shows another build.
+    is_stale: bool,
 }
 
 /// The default probe lacks the route's host and rewrites, so its failure leaves the decision to real requests.
@@ -80,6 +82,12 @@ pub(super) fn wait(sender: &Sender<'_>, slot: &str, polling: &mut Polling) -> an
     let last = obstacle.details();
     let is_partly_ready = obstacle.partly_ready.is_some();
     match (readiness, &step.ready) {
+        (Readiness::Unready, _) if obstacle.is_stale && step.force => polling.output.warn(format_args!(
+            "{slot} still seems to run another build, and the job continues because of `--force`"
+        )),
+        (Readiness::Unready, _) if obstacle.is_stale => bail!(
+            "{slot} still runs another build {timeout} after the deploy command has succeeded: its response names an earlier build, or lacks the ID that this build has shown before. Does the old process still hold the port? If the deployment takes longer, raise `--ready-timeout`; to continue anyway, pass `--force`"
+        ),
         (Readiness::Unready, _) if is_partly_ready && is_hotfix => polling.output.warn(format_args!(
             "{slot} is only partly ready{last}, and the hotfix continues"
         )),
@@ -104,6 +112,7 @@ pub(super) fn wait(sender: &Sender<'_>, slot: &str, polling: &mut Polling) -> an
 impl Obstacle {
     fn follow(&mut self, status: &BuildsStatus) {
         self.last_status = status.probe_status.or(self.last_status);
+        self.is_stale = status.stale_build;
         self.envoys.clone_from(&status.unready_envoys);
         self.partly_ready = status
             .partly_ready

@@ -85,6 +85,7 @@ impl Handle {
             status.readiness = signals.readiness(&probing, slots.deployed());
             status.probe_status = signals.last_status(&probing, slots.deployed());
             status.unready_envoys = signals.unready_envoys(&probing, slots.deployed());
+            status.stale_build = signals.is_stale(&probing, slots.deployed());
             status.partly_ready = signals.is_partly_ready(&probing, slots.deployed());
         }
         let is_unproven = self.stable_trial(service).is_some_and(|it| !it.is_proven());

@@ -57,7 +57,13 @@ impl Engine {
         let changes = compiled.slots.builds.iter().filter_map(|(service, slots)| {
             let change = self
                 .evacuation(service, slots)
-                .or_else(|| Some((self.move_pages(service, slots)?, None)));
+                .or_else(|| Some((self.move_pages(service, slots)?, None)))
+                .or_else(|| {
+                    Some((
+                        slots.with_shown_build(self.handle.signals.read().get(service)?)?,
+                        None,
+                    ))
+                });
             Some((service.clone(), change?))
         });
         let changes = changes.collect();

@@ -118,7 +118,7 @@ impl Evidence<'_> {
 
     fn differences(self) -> Option<String> {
         // The victims of JSON say all that its counts would.
-        let counted = findings::differences(self.judgement).filter(|it| !it.is_about_json());
+        let counted = findings::differences(self.judgement).filter(|it| !it.is_about_contract());
         let found = counted.max_by_key(|found| found.level)?;
         Some(findings::finding(found, self.attempt))
     }

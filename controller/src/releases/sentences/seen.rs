@@ -31,9 +31,8 @@ pub(in crate::releases) fn table(member: &Member) -> EndpointTable {
         table.warnings.push("`degrade.rescue` is off, so a CDN or a second host name may ask one build for the other's hashed files and get 404: add `rescue: {}` to `degrade`, or upload the files before the release".to_owned());
     }
     if candidate.unreadable > 0 {
-        table.warnings.push("some calls have their result in a body that ombre cannot read, because it is over 4 MiB or compressed with something other than gzip: let Envoy compress instead, or add `unreadable` to `degrade.disable`".to_owned());
+        table.warnings.push("some calls have their result in a body that ombre cannot read, because it is over 4 MiB, beyond the budget for decoding, or in an unknown encoding: let Envoy compress instead, or add `unreadable` to `degrade.disable`".to_owned());
     }
-    table.warnings.extend(super::json::warnings(member));
     table
 }
 
@@ -86,7 +85,7 @@ pub(super) fn seen(member: &Member) -> String {
     if member.release.record.lacks_streams {
         text += &format!(". Warning: {}", untested_streams("this one"));
     }
-    for sentence in [covered, super::json::compared, super::json::warned] {
+    for sentence in [covered, super::contract::compared] {
         text.extend(sentence(member).map(|it| format!(". {it}")));
     }
     for change in member.minor_changes().iter().take(MOST_NAMED) {
@@ -184,7 +183,7 @@ fn counted(member: &Member) -> String {
     match wilson::upper(failures.hits, requests) {
         _ if failures.trials == 0 => "No request to it was counted".to_owned(),
         _ if unreadable > 0 => format!(
-            "The results of {unreadable} of {} sampled requests were compressed or over 4 MiB, so its error ratio is unknown",
+            "The results of {unreadable} of {} sampled requests were in bodies that it could not read, so its error ratio is unknown",
             real.saturating_add(unreadable)
         ),
         _ if real == 0 && probes > 0 && !member.declared().is_empty() => {

@@ -9,12 +9,12 @@ use ombre_release::machine::{Alert, Release, SplitSessions, Test, TestVerdict};
 use ombre_release::triggers::drift::AnswerKind;
 use ombre_release::verdict::Rule;
 
-use super::{chains, findings, json, room};
+use super::{chains, contract, findings, room};
 
 /// `POST /login answered 403 to 5 of 5 users on build 7f3a, and to 0 of 41 on stable`. `None` if no users were counted.
 pub(super) fn affected(finding: &Finding, member: &Member) -> Option<String> {
-    if finding.is_about_json() {
-        return json::changed(finding, member, &candidate_build(member));
+    if finding.is_about_contract() {
+        return contract::changed(finding, member, &candidate_build(member));
     }
     if finding.is_about_caller() {
         return chains::failing_caller(member);
@@ -351,7 +351,7 @@ pub(super) fn concern(concern: Concern, member: &Member) -> Option<String> {
         return chains::held_by_caller(member);
     }
     let first = covered.clone().next()?;
-    let fields = json::changed(first, member, &candidate_build(member));
+    let fields = contract::changed(first, member, &candidate_build(member));
     let [rollback, accept] = ["rollback", "accept"].map(|it| super::command(it, member.service()));
     if let Some(advice) = room::lack_of_room(member).filter(|_| concern != Concern::Misrouted) {
         let found = findings::finding(first, member.names());

@@ -17,7 +17,7 @@ const MISSES: [&str; 3] = [
 pub(in crate::outcomes) enum GraphqlResult {
     #[default]
     Data,
-    /// The body is compressed or too long.
+    /// The body was not read whole.
     Unread,
     /// The server does not know the hash of a persisted query.
     Miss,

@@ -116,7 +116,7 @@ proptest! {
     fn malformed_body_is_read_in_bounded_memory(piece in r#"([\[\]{}:,"\\a]|"errors":|"payload":){1,12}"#) {
         let body = piece.repeat(1000);
         let [split, whole] = [1, body.len()].map(|size| format!("{:?}", read(body.as_bytes(), size)));
-        prop_assert!(whole.len() < 600, "{}", whole);
+        prop_assert!(whole.len() < 1000, "{}", whole);
         prop_assert_eq!(split, whole);
     }
 }

@@ -5,15 +5,18 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
 use std::time::Duration;
 
-use ombre_plan::experiments::UnitKey;
 use ombre_plan::json::JsonRules;
 use ombre_plan::monitoring::MonitoredService;
-use ombre_plan::outcomes::{CountedService, CountedVersion, CountingOptions, build_tag};
+use ombre_plan::outcomes::{
+    Comparison, CountedService, CountedVersion, CountingOptions, build_tag,
+};
 use ombre_plan::plan::PlanBuilder;
 use ombre_release::builds::Slots;
+use ombre_release::health::VersionRecord;
 use ombre_release::settings::EvidenceSource;
 
 use crate::policy::degrade::Degrade;
+use crate::policy::rollout::Rollout;
 use crate::policy::{Service, SlotTables};
 
 /// The longest time between two reports, in milliseconds.
@@ -43,6 +46,9 @@ pub(super) fn add(plan: &mut PlanBuilder, service: &Service, stored: &SlotTables
     }
     if service.rollout.is_some() && settings.evidence.source == EvidenceSource::Filter {
         plan.remark(degrade.remarks);
+        if let Some(comparison) = comparison(service, degrade, stored) {
+            plan.compare(comparison);
+        }
     }
     plan.count_details(CountingOptions {
         protection: service
@@ -71,7 +77,13 @@ pub(super) fn add_checks(plan: &mut PlanBuilder, service: &Service, stored: &Slo
         };
         for slot in probed {
             let call = (probing.request.clone(), options);
-            plan.probe_with(&service.name, &slot.cluster, probing.id(slot), call);
+            plan.probe(
+                &service.name,
+                &slot.cluster,
+                probing.id(slot),
+                call,
+                slots.build_evidence(),
+            );
         }
     }
     let table = slots.job_table();
@@ -98,15 +110,20 @@ pub(super) fn add_period(plan: &mut PlanBuilder, service: &Service, stored: &Slo
 }
 
 /// `None` unless two builds are being compared.
+fn comparison(service: &Service, degrade: &Degrade, stored: &SlotTables) -> Option<Comparison> {
+    compared_rollout(service)?;
+    let record = candidate_record(service, stored);
+    Some(Comparison {
+        stable: degrade.fallback.unwrap_or(service.default),
+        reconnects: record.map(|it| it.reconnects.clone()).unwrap_or_default(),
+    })
+}
+
+/// The same.
 fn json_rules(service: &Service, stored: &SlotTables) -> Option<JsonRules> {
-    let rollout = service
-        .rollout
-        .as_ref()
-        .filter(|it| !it.is_return && it.is_guarded())?;
-    let candidate = service.candidate()?;
-    let mut rules = JsonRules::default();
-    let seed = |secret: UnitKey| secret.derive("json").hash(service.name.as_bytes());
-    rules.seed = stored.secret.map_or(0, seed);
+    let rollout = compared_rollout(service)?;
+    let mut rules = service.json_seeds(stored);
+    let secret = rules.secret.take();
     let mut attempt = DefaultHasher::new();
     (
         service.rollout_salt(),
@@ -117,12 +134,23 @@ fn json_rules(service: &Service, stored: &SlotTables) -> Option<JsonRules> {
     rules.attempt = attempt.finish() as u32;
     // All filters recognize a name by its hash without the secret.
     rules.declared = Vec::from_iter(rollout.expected.iter().filter_map(|it| it.key(&rules)));
-    rules.secret = stored.json_secret.map(seed);
-    let records = stored.health.get(&service.name);
-    if let Some(record) = records.and_then(|it| it.get(&candidate.name)) {
+    rules.secret = secret;
+    if let Some(record) = candidate_record(service, stored) {
         rules.asked.clone_from(&record.asked_keys);
     }
     Some(rules)
+}
+
+fn compared_rollout(service: &Service) -> Option<&Rollout> {
+    let rollout = service.rollout.as_ref();
+    rollout.filter(|it| !it.is_return && it.is_guarded())
+}
+
+fn candidate_record<'s>(service: &Service, stored: &'s SlotTables) -> Option<&'s VersionRecord> {
+    stored
+        .health
+        .get(&service.name)?
+        .get(&service.candidate()?.name)
 }
 
 fn counted(service: &Service, degrade: &Degrade) -> CountedService {

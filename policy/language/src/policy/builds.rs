@@ -30,6 +30,10 @@ impl Policy {
         }
         self.follow_members();
         for service in &mut self.services {
+            let key_seed = service.json_seeds(stored).key_seed();
+            if let Some(degrade) = &mut service.degrade {
+                degrade.terms.key_seed = key_seed;
+            }
             service.follow_guards(stored);
             service.resolve_experiments(stored);
         }

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use ombre_plan::outcomes::{CountingOptions, Remarks};
 use ombre_release::guardrail::Guardrail;
-use ombre_release::settings::{Settings, Terms};
+use ombre_release::settings::{EvidenceSource, Settings, Terms};
 
 use super::protection::Mechanisms;
 use super::version::find_version;
@@ -63,8 +63,15 @@ impl Degrade {
         let mut terms = Terms::default();
         terms.lasting = raw.sustained.and_then(|it| it.lasting).unwrap_or_default();
         terms.min_requests = raw.guards.and_then(|it| it.min_requests).unwrap_or(0);
-        terms.compares_json = raw.json != JsonMode::Off;
-        terms.tolerates_blank_json = raw.json == JsonMode::Contract;
+        let json = raw.json.unwrap_or(match settings.evidence.source {
+            EvidenceSource::Filter => JsonMode::Contract,
+            EvidenceSource::Statistics => JsonMode::Off,
+        });
+        terms.compares_json = json != JsonMode::Off;
+        terms.has_default_json = raw.json.is_none();
+        terms.tolerates_blank_json = json == JsonMode::Contract;
+        terms.is_strict = json == JsonMode::Strict;
+        terms.keeps_streams = raw.disable.iter().any(|it| matches!(it, Disabled::Streams));
         terms.has_json_errors = raw.errors.iter().any(|it| it.json.is_some());
         let stable = raw.fallback.as_ref().unwrap_or(&service.default);
         let disabled_remarks = raw.disable.iter().filter_map(Disabled::remark);

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use ombre_plan::experiments::UnitKey;
+use ombre_plan::json::JsonRules;
 use ombre_plan::outcomes::ExpectedChange;
 use ombre_plan::plan::VerificationPlan;
 use ombre_release::fleet::{Attempt, ReleaseSpec};
@@ -9,7 +11,7 @@ use ombre_release::machine::{MovePolicy, Ramp};
 use ombre_release::settings::{Settings, Terms};
 
 use super::guardrail::Named;
-use super::{Policy, Service, Version};
+use super::{Policy, Service, SlotTables, Version};
 use crate::raw::OnNoTraffic;
 
 impl Policy {
@@ -90,6 +92,15 @@ impl Service {
 
     pub(crate) fn candidate(&self) -> Option<&Version> {
         self.version(self.rollout.as_ref()?.candidate)
+    }
+
+    /// Rules that have only the seeds of its JSON keys.
+    pub(crate) fn json_seeds(&self, stored: &SlotTables) -> JsonRules {
+        let seed = |secret: UnitKey| secret.derive("json").hash(self.name.as_bytes());
+        let mut rules = JsonRules::default();
+        rules.seed = stored.secret.map_or(0, seed);
+        rules.secret = stored.json_secret.map(seed);
+        rules
     }
 
     fn terms(&self) -> Option<Terms> {

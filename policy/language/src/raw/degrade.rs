@@ -35,13 +35,13 @@ pub struct ParsedDegrade {
     /// Further responses that count as errors, such as a 200 with `errors` in its body.
     #[serde(default)]
     pub(crate) errors: Vec<RawErrorRule>,
-    /// Whether a release compares the JSON of both builds: lost fields, changed types, and envelopes that report a failure.
-    /// With `strict`, a null or an empty list stops the build too.
+    /// Whether a release compares the JSON of both builds: lost fields, changed types, envelopes that report a failure, and
+    /// nulls or empty lists that last. With `strict`, those roll the build back at once. Off if the evidence is `statistics`.
     #[serde(default)]
-    #[schemars(extend("default" = false))]
-    pub(crate) json: JsonMode,
+    #[schemars(with = "JsonMode", extend("default" = true))]
+    pub(crate) json: Option<JsonMode>,
     /// The checks to turn off: `route`, `user`, `latency`, `errors`, `tail`, `shape`, `volume`, `loop`, `baseline`, `test`,
-    /// `graphql`, `probes`, `unreadable`.
+    /// `graphql`, `probes`, `unreadable`, `streams`.
     #[serde(default)]
     #[schemars(extend("default" = []))]
     pub(crate) disable: Vec<Disabled>,

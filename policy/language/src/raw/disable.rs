@@ -8,10 +8,12 @@ use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::de::IntoDeserializer;
 use serde::{Deserialize, Deserializer};
 
-const REMARKS: [(&str, Remark); 3] = [
-    ("graphql", Remark::GraphqlErrors),
-    ("probes", Remark::Probe),
-    ("unreadable", Remark::Unreadable),
+/// Those that are no [`Check`].
+const OTHERS: [(&str, Disabled); 4] = [
+    ("graphql", Disabled::Remark(Remark::GraphqlErrors)),
+    ("probes", Disabled::Remark(Remark::Probe)),
+    ("unreadable", Disabled::Remark(Remark::Unreadable)),
+    ("streams", Disabled::Streams),
 ];
 
 /// A check or a remark that a policy turns off.
@@ -19,20 +21,22 @@ const REMARKS: [(&str, Remark); 3] = [
 pub(crate) enum Disabled {
     Check(Check),
     Remark(Remark),
+    /// The closing of streams, whose clients then reconnect to the candidate.
+    Streams,
 }
 
 impl Disabled {
     pub(crate) const fn check(&self) -> Option<Check> {
         match self {
             Self::Check(check) => Some(*check),
-            Self::Remark(_) => None,
+            Self::Remark(_) | Self::Streams => None,
         }
     }
 
     pub(crate) const fn remark(&self) -> Option<Remark> {
         match self {
             Self::Remark(remark) => Some(*remark),
-            Self::Check(_) => None,
+            Self::Check(_) | Self::Streams => None,
         }
     }
 }
@@ -40,8 +44,8 @@ impl Disabled {
 impl<'de> Deserialize<'de> for Disabled {
     fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
         let word = String::deserialize(from)?;
-        match REMARKS.iter().find(|(name, _)| *name == word) {
-            Some((_, remark)) => Ok(Self::Remark(*remark)),
+        match OTHERS.iter().find(|(name, _)| *name == word) {
+            Some((_, disabled)) => Ok(*disabled),
             None => Check::deserialize(word.into_deserializer()).map(Self::Check),
         }
     }
@@ -56,7 +60,7 @@ impl JsonSchema for Disabled {
         let mut schema = Check::json_schema(generator);
         if let Some(words) = schema.get_mut("oneOf").and_then(|it| it.as_array_mut()) {
             words.extend(
-                REMARKS
+                OTHERS
                     .map(|(name, _)| json_schema!({ "type": "string", "const": name }).to_value()),
             );
         }

@@ -12,7 +12,7 @@ pub struct RawErrorRule {
     pub status: Option<String>,
     /// A response header that has a value.
     pub header: Option<String>,
-    /// A field in the first 4 KiB of a plain or gzip JSON body, like `errors` or `result.code`, that is not null, false,
+    /// A field in the first 4 KiB of a decoded JSON body, like `errors` or `result.code`, that is not null, false,
     /// 0 or empty.
     pub json: Option<String>,
     /// With `header` or `json`: the value is this text.

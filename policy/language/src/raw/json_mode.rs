@@ -8,14 +8,13 @@ use serde::de::{Error, Unexpected, Visitor};
 use serde::{Deserialize, Deserializer};
 
 /// What in the JSON of a build stops it.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum JsonMode {
     /// `false`.
-    #[default]
     Off,
-    /// `true`: a broken contract.
+    /// `true`: a broken contract. Nulls and empty lists have until the deadline to fill.
     Contract,
-    /// Nulls and empty lists too.
+    /// Nulls and empty lists at once too.
     Strict,
 }
 

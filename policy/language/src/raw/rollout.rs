@@ -44,7 +44,8 @@ pub struct RawRollout {
     pub within: Option<Millis>,
     /// What becomes of a build that no request has reached by the deadline. Default: `withdraw`.
     pub on_no_traffic: Option<OnNoTraffic>,
-    /// Intended changes, whose responses are not compared. Each is `[METHOD] PATH [STATUS]`, like `GET /legacy/** 404`.
+    /// Intended changes, whose responses are not compared. Each is `[METHOD] PATH [STATUS]`, like `GET /legacy/** 404`,
+    /// or `PATH opened`, `field NAME`, `empty [PATH] NAME` or `slower`.
     #[serde(default)]
     pub expect: Vec<String>,
     /// The shortest time at each step. Default: 5m, or a twelfth of `within`.

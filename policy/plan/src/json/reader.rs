@@ -21,7 +21,7 @@ const MOST_KEYS: usize = 8192;
 pub struct StructureReader {
     stream: JsonStream,
     collector: Collector,
-    /// How many more bytes it may read. `None` once it has missed a part of the body.
+    /// How many more bytes it may read. `None` once the body is longer.
     budget: Option<usize>,
 }
 
@@ -76,11 +76,6 @@ impl StructureReader {
         self.collector.envelope.note_problem();
     }
 
-    /// Gives up on a body that it cannot get whole, or only compressed.
-    pub const fn leave_unread(&mut self) {
-        self.budget = None;
-    }
-
     /// Notes the length of the next part, and returns whether it needs that part.
     pub fn accepts(&mut self, length: usize) -> bool {
         self.budget = self.budget.and_then(|it| it.checked_sub(length));
@@ -92,12 +87,7 @@ impl StructureReader {
         self.stream.read(part, &mut self.collector);
     }
 
-    /// `None` if the body was left unread, too long, incomplete or no JSON.
-    pub fn finish(self) -> Option<Structure> {
-        self.conclude().filter(Structure::is_json)
-    }
-
-    /// Like [`Self::finish`], but a body that was read and is [no JSON](Structure::is_json) has a structure too.
+    /// `None` if the body was too long. One that is [no JSON](Structure::is_json) has a structure too.
     pub fn conclude(mut self) -> Option<Structure> {
         self.budget?;
         if self.stream.finish(&mut self.collector) {
@@ -216,6 +206,9 @@ impl Visitor for Collector {
     }
 
     fn on_key(&mut self, key: &[u8]) {
+        // Serializers differ in what they escape.
+        let unescaped = key.contains(&b'\\').then(|| unescaped(key)).flatten();
+        let key = unescaped.as_ref().map_or(key, String::as_bytes);
         self.keyed = self.path_of_key(key);
         if self.open.len() == 1 {
             // A declared key reports nothing.
@@ -229,6 +222,11 @@ impl Visitor for Collector {
             self.count(result);
         }
     }
+}
+
+#[cold]
+fn unescaped(key: &[u8]) -> Option<String> {
+    serde_json::from_slice(&[b"\"", key, b"\""].concat()).ok()
 }
 
 impl Path {

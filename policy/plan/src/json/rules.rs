@@ -7,6 +7,10 @@ const LONGEST_NAME: usize = 40;
 /// With more digits, a key is probably an ID.
 const MOST_DIGITS: usize = 3;
 
+/// The seed of a release's hashes, which no log may show.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub struct KeySeed(u64);
+
 /// How filters read the JSON of one release.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
@@ -29,7 +33,12 @@ pub struct JsonRules {
 impl JsonRules {
     /// The hash of a key.
     pub fn key(&self, name: &[u8]) -> u32 {
-        xxh64(name, self.secret.unwrap_or(self.seed)) as u32
+        self.key_seed().key(name)
+    }
+
+    /// What its hashes depend on.
+    pub fn key_seed(&self) -> KeySeed {
+        KeySeed(self.secret.unwrap_or(self.seed))
     }
 
     /// Whether the key with this name and this hash is declared, with either seed.
@@ -41,15 +50,26 @@ impl JsonRules {
     }
 }
 
-/// Whether a key looks like an identifier in a program. Other keys are data.
+impl KeySeed {
+    /// The hash of a key.
+    pub fn key(self, name: &[u8]) -> u32 {
+        xxh64(name, self.0) as u32
+    }
+}
+
+impl std::fmt::Debug for KeySeed {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("KeySeed")
+    }
+}
+
+/// Whether a key looks like the name of a field in any script, such as `total` or `@odata.count`. Other keys are data.
 pub fn is_field_name(key: &[u8]) -> bool {
-    let Some((first, rest)) = key.split_first() else {
-        return false;
-    };
+    let mut letters = str::from_utf8(key).unwrap_or_default().chars();
     key.len() <= LONGEST_NAME
-        && (first.is_ascii_alphabetic() || b"_$@".contains(first))
-        && rest
-            .iter()
-            .all(|byte| byte.is_ascii_alphanumeric() || b"_$-".contains(byte))
-        && rest.iter().filter(|it| it.is_ascii_digit()).count() <= MOST_DIGITS
+        && letters
+            .next()
+            .is_some_and(|it| it.is_alphabetic() || "_$@".contains(it))
+        && letters.all(|it| it.is_alphanumeric() || "_$-.:".contains(it))
+        && key.iter().filter(|it| it.is_ascii_digit()).count() <= MOST_DIGITS
 }

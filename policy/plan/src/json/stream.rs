@@ -5,8 +5,8 @@ use arrayvec::ArrayVec;
 
 use super::Kind;
 
-/// Keys and values are cut to this length.
-const LONGEST: usize = 48;
+/// Keys and values are cut to this length. The name of a field fits, also with every letter escaped.
+const LONGEST: usize = 128;
 /// A deeper text is malformed, as it is for most parsers.
 const DEEPEST: usize = u128::BITS as usize;
 

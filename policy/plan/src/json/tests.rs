@@ -16,7 +16,7 @@ fn read_with(rules: JsonRules, body: &[u8], part_size: usize) -> Option<Structur
             reader.read(part);
         }
     }
-    reader.finish()
+    reader.conclude().filter(Structure::is_json)
 }
 
 fn read(body: &str) -> Option<Structure> {
@@ -139,7 +139,7 @@ fn invalid_body_differs_from_an_unread_one() {
         let mut reader = StructureReader::new(Arc::default());
         reader.read(body.as_bytes());
         if is_unread {
-            reader.leave_unread();
+            reader.accepts(MOST_BYTES + 1);
         }
         reader.conclude()
     };
@@ -260,4 +260,20 @@ fn names_are_reported_only_on_request() {
         field(&structure, "old").or(field(&structure, "inner")),
         None
     );
+}
+
+#[test]
+fn name_of_a_field_may_have_any_script_and_any_escapes() {
+    for (name, escaped) in [
+        ("@odata.count", r"\u0040odata.count"),
+        ("合计", r"\u5408\u8ba1"),
+    ] {
+        assert!(is_field_name(name.as_bytes()), "{name}");
+        let [plain, escaped, other] =
+            [name, escaped, "other"].map(|it| read(&format!(r#"{{"{it}":1}}"#)));
+        assert!(plain == escaped && plain != other, "{name}");
+    }
+    for data in ["ann@example.com", "10.0.0.1", "Ann Lee", "a/b", ""] {
+        assert!(!is_field_name(data.as_bytes()), "{data}");
+    }
 }

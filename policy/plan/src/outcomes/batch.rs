@@ -7,8 +7,8 @@ use serde::{Deserialize, Serialize};
 
 use super::sample::is_sample;
 use super::{NamedUnits, Outcome, OutcomeDetails, Tally, Traffic};
-pub use bodies::SampledBody;
 pub(super) use bodies::take_bodies;
+pub use bodies::{Payload, SampledBody, StreamState};
 pub(super) use chains::ChainCounts;
 
 const LONGEST_ZONE: usize = 128;
@@ -36,7 +36,7 @@ pub(super) enum Format {
     Monitored = 3,
     /// Adds the lanes and contexts of call chains, after the traffic.
     Chained = 4,
-    /// Adds the JSON of sampled responses, after the chains.
+    /// Adds the payloads of sampled responses, after the chains.
     Structured = 5,
 }
 

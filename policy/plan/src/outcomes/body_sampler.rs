@@ -1,4 +1,4 @@
-//! Picks the requests whose JSON is read: the first users of each endpoint at each share, and then a fraction of its requests.
+//! Picks the responses whose bodies are read: the first users of each endpoint at each share, and then a fraction of its requests.
 //!
 //! The choice ignores the version. With a budget for each, the stable build's sample would be older than the candidate's,
 //! and a change in their shared data would look like a difference between them.
@@ -7,8 +7,6 @@ use xxhash_rust::xxh64::xxh64;
 
 use super::name_cache::NameCache;
 use super::{Endpoint, Fingerprint};
-use crate::json::JsonRules;
-use crate::share::Share;
 
 /// At a share of 10%, an endpoint's first users are about twice what a verdict needs.
 const OF_ENDPOINT: Budget = Budget {
@@ -29,11 +27,20 @@ const OF_STEP: Budget = Budget {
 const SLOTS: usize = 4096;
 const MAX_STEPS: usize = 256;
 
+/// The requests that share a budget: those of one kind, in one release, at one share.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct SampleStep {
+    /// Tells it from the others.
+    pub key: u64,
+    /// Whether a verdict waits for more bodies, so that no endpoint has a budget of its own.
+    pub is_urgent: bool,
+}
+
 /// The budgets of one thread, in constant memory.
 #[derive(Debug, Default)]
 pub struct BodySampler {
     names: NameCache,
-    /// The hash of a release at one share, and its debt. The newest is first.
+    /// The key of a step, and its debt. The newest is first.
     steps: Vec<(u64, u32)>,
     /// Direct-mapped, by hash.
     slots: Vec<Slot>,
@@ -67,19 +74,16 @@ impl BodySampler {
         Endpoint::parse(self.names.get(method, path, false)).is_some_and(Endpoint::is_file)
     }
 
-    /// Whether the response to a request with this method and path is read. None is while one build has all users.
+    /// Whether the response to a request with this method and path is read.
     pub fn picks(
         &mut self,
-        rules: &JsonRules,
-        share: Option<Share>,
+        SampleStep {
+            key: step,
+            is_urgent,
+        }: SampleStep,
         [method, path]: [&[u8]; 2],
         user: Option<Fingerprint>,
     ) -> bool {
-        if matches!(share, Some(Share::ZERO | Share::FULL)) {
-            return false;
-        }
-        let step = u64::from(rules.attempt) << 32 | u64::from(share.map_or(0, Share::slots));
-        let step = rules.secret.unwrap_or(rules.seed) ^ step;
         let Some(debt) = self.debt_of(step) else {
             return false;
         };
@@ -87,14 +91,9 @@ impl BodySampler {
         if !OF_STEP.allows(*debt) {
             return false;
         }
-        let name = self.names.get(method, path, false);
-        if Endpoint::parse(name).is_some_and(Endpoint::is_file) {
-            return false;
-        }
-        let endpoint = xxh64(name.as_bytes(), step);
+        let endpoint = xxh64(self.names.get(method, path, false).as_bytes(), step);
         let visit = user.map(|it| xxh64(&it.get().to_le_bytes(), endpoint));
-        // The verdict waits for a name, which only a body has.
-        let is_picked = !rules.asked.is_empty() || self.charge(endpoint, visit).is_some();
+        let is_picked = is_urgent || self.charge(endpoint, visit).is_some();
         if is_picked && let Some(debt) = self.debt_of(step) {
             *debt += OF_STEP.one_in;
         }
@@ -154,12 +153,7 @@ mod tests {
     fn picked(sampler: &mut BodySampler, path: &str, users: impl Iterator<Item = u64>) -> usize {
         let picks = |user: &u64| {
             let user = Fingerprint::new((user + 1) << 40);
-            sampler.picks(
-                &JsonRules::default(),
-                None,
-                [b"GET", path.as_bytes()],
-                Some(user),
-            )
+            sampler.picks(SampleStep::default(), [b"GET", path.as_bytes()], Some(user))
         };
         users.filter(picks).count()
     }
@@ -170,19 +164,18 @@ mod tests {
         let busy = picked(&mut sampler, "/orders/7", 0..20_000);
         assert!((1100..1150).contains(&busy), "{busy}");
         assert_eq!(picked(&mut sampler, "/profile", 0..100), 100);
-        assert_eq!(picked(&mut sampler, "/logo.png", 0..100), 0);
     }
 
     #[test]
     fn slugs_of_one_service_leave_the_budget_of_another() {
-        let (mut sampler, mut other) = (BodySampler::default(), JsonRules::default());
+        let (mut sampler, mut other) = (BodySampler::default(), SampleStep::default());
         let slug =
             |it: u64| (0..8).map(move |at| ["ba", "ke", "mi", "to"][(it >> (2 * at) & 3) as usize]);
         let paths = (0..30_000).map(|it| format!("/items/{}", String::from_iter(slug(it))));
         let read: usize = paths.map(|it| picked(&mut sampler, &it, 0..1)).sum();
         assert!((6500..6700).contains(&read), "{read}");
-        other.secret = Some(7);
-        assert!((0..100).all(|_| sampler.picks(&other, None, [b"GET", b"/orders"], None)));
+        other.key = 7;
+        assert!((0..100).all(|_| sampler.picks(other, [b"GET", b"/orders"], None)));
     }
 
     #[test]
@@ -190,16 +183,5 @@ mod tests {
         let mut sampler = BodySampler::default();
         assert!(picked(&mut sampler, "/orders/7", std::iter::repeat_n(0, 1000)) < 70);
         assert_eq!(picked(&mut sampler, "/orders/8", 1..101), 100);
-    }
-
-    #[test]
-    fn each_step_has_a_sample_of_its_own() {
-        let (mut sampler, rules) = (BodySampler::default(), JsonRules::default());
-        let counts = [0, 1, 10, 100].map(|percent| {
-            let share = Some(Share::whole_percent(percent));
-            let picks = |_: &u32| sampler.picks(&rules, share, [b"GET", b"/orders"], None);
-            (0..100).filter(picks).count()
-        });
-        assert_eq!(counts, [0, 100, 100, 0]);
     }
 }

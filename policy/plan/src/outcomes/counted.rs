@@ -1,8 +1,8 @@
 //! What a filter remembers of a request until it ends.
 
+mod body;
 mod files;
 mod health;
-mod json;
 mod remarks;
 
 use std::sync::Arc;
@@ -20,6 +20,7 @@ use crate::protection::{Passage, Protection};
 use crate::share::Share;
 use crate::smoke::SmokeRequest;
 use crate::verdict::{OpenPage, Reason};
+pub use body::BodyCheck;
 pub(crate) use health::HealthSample;
 
 pub(super) const ELSEWHERE: &str = " elsewhere";
@@ -71,7 +72,8 @@ pub(crate) struct RequestDetails {
     expected: Option<Arc<Vec<ExpectedChange>>>,
     json: Option<Arc<JsonRules>>,
     share: Option<Share>,
-    is_json_sampled: bool,
+    /// Whether its plan has a [`Comparison`](super::Comparison) for its service.
+    is_compared: bool,
 }
 
 /// The name under which a report has the requests for a version that Envoy routed outside its service. No version has
@@ -121,7 +123,7 @@ impl RequestDetails {
             expected: plan.expected.get(service as usize).cloned().flatten(),
             json: plan.json.get(service as usize).cloned().flatten(),
             share: None,
-            is_json_sampled: false,
+            is_compared: matches!(plan.comparisons.get(service as usize), Some(Some(_))),
         }
     }
 
@@ -393,11 +395,17 @@ impl CountedRequest {
         ending: Ending,
         micros: u64,
     ) {
-        self.remark(match self.details.remark {
-            _ if !ending.is_success() => Some(Remark::Probe),
-            Some(Remark::NoCors) => None,
-            remark => remark,
-        });
+        match (ending, self.details.remark) {
+            (Ending::Unauthorized, _) if self.details.is_compared => {
+                self.remark(Some(Remark::Unauthorized))
+            }
+            (Ending::Forbidden, _) if self.details.is_compared => {
+                self.remark(Some(Remark::Forbidden))
+            }
+            _ if !ending.is_success() => self.remark(Some(Remark::Probe)),
+            (_, Some(Remark::NoCors)) => self.remark(None),
+            (_, remark) => self.remark(remark),
+        };
         self.details.is_untimed = true;
         self.count(batch, Ending::Ok, micros);
         self.sample(batch, sampler, Ending::Ok, micros, None);

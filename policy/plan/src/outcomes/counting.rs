@@ -30,6 +30,18 @@ pub(crate) struct CountingPlan {
     /// The same. Controllers that write it read reports of format 5.
     #[serde(skip)]
     pub(crate) json: Vec<Option<Arc<JsonRules>>>,
+    /// The same.
+    #[serde(skip)]
+    pub(crate) comparisons: Vec<Option<Arc<Comparison>>>,
+}
+
+/// A release that compares what the responses of both builds carry.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Comparison {
+    /// The number of the stable version.
+    pub stable: u8,
+    /// The users whose [movable](super::StreamState::Movable) streams are to be closed.
+    pub reconnects: Vec<u32>,
 }
 
 /// How the requests of a service are counted.

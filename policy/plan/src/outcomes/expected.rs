@@ -1,15 +1,17 @@
 //! A change that a build makes on purpose, such as a removed endpoint. Filters count its responses alike for both
 //! versions: as successes, without a shape or a latency. A declared field of JSON is only left out of the structure, and
-//! filters need not know of a declared slowdown.
+//! filters need not know of the other declarations.
+
+mod requests;
 
 use std::fmt;
 use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
-use super::Ending;
-use super::endpoint::{HASHED_FILES, has_mask, is_hashed_file, segments};
-use crate::json::{JsonRules, is_field_name};
+use super::{Ending, Endpoint};
+use crate::json::{JsonRules, KeySeed, is_field_name};
+use requests::Requests;
 
 const LONGEST: usize = 200;
 /// Reports do not tell redirects apart, so a verdict names them all.
@@ -17,8 +19,11 @@ const ANY_REDIRECT: (&str, u16) = ("3xx", 300);
 const ONLY: &str = "only";
 const FIELD: &str = "field";
 const SLOWER: &str = "slower";
+const OPENED: &str = "opened";
+const EMPTY: &str = "empty";
 
-/// `[METHOD] PATH [[only] STATUS]`, such as `GET /legacy/** 404`, or `field NAME`, or `slower`.
+/// `[METHOD] PATH [[only] STATUS]`, such as `GET /legacy/** 404`, or `[METHOD] PATH opened`, or `field NAME`, or
+/// `empty [[METHOD] PATH] [NAME]`, or `slower`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "EncodedChange", into = "EncodedChange")]
 pub struct ExpectedChange(Subject);
@@ -30,12 +35,24 @@ enum Subject {
     Field(String),
     /// Any latency within the policy's limit.
     Slower,
+    /// They are served although the stable build refuses them with 401 or 403.
+    Opened(Requests),
+    /// The key, or else any, may be null or empty in the responses to these requests, or else to all.
+    Empty(Option<Requests>, Option<String>),
+}
+
+/// Which fields a declaration lets be null or empty.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum EmptyFields {
+    /// Any.
+    All,
+    /// Those with the key that has this hash.
+    Key(u32),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Responses {
-    method: Option<String>,
-    path: String,
+    requests: Requests,
     status: Option<u16>,
     /// Whether the endpoints still serve other requests, whose successes are compared as usual.
     is_status_only: bool,
@@ -43,7 +60,8 @@ struct Responses {
 
 /// A change in plans and in stored state, where no field can be added. [`ONLY`] precedes the path's first slash. Earlier
 /// filters skip that part, so they apply the change as if it lacked the word. A field has the method [`FIELD`], which no
-/// request has, and its name as the path. So it is with [`SLOWER`].
+/// request has, and its name as the path. So it is with [`SLOWER`], and with [`OPENED`] and [`EMPTY`], whose path is
+/// their text.
 #[derive(Serialize, Deserialize)]
 struct EncodedChange {
     method: Option<String>,
@@ -54,7 +72,7 @@ struct EncodedChange {
 /// Why a text is not an [`ExpectedChange`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "not a valid change: write `[METHOD] PATH [STATUS]` without a query in at most {LONGEST} characters, like `GET /legacy/** 404`, or `field NAME` for a key of JSON, or `slower`"
+    "not a valid change: write `[METHOD] PATH [STATUS]` without a query in at most {LONGEST} characters, like `GET /legacy/** 404`, or `[METHOD] PATH opened`, or `field NAME` or `empty [PATH] NAME` for a key of JSON, or `slower`"
 )]
 #[non_exhaustive]
 pub struct ExpectedChangeError;
@@ -94,8 +112,7 @@ impl ExpectedChange {
             let change: Self = line
                 .parse()
                 .map_err(|_| ExpectedLinesError::Malformed(number))?;
-            if matches!(&change.0, Subject::Responses(it) if it.has_every_path() && !it.is_single_refusal())
-            {
+            if change.excuses_all() {
                 return Err(ExpectedLinesError::EveryPath(number));
             }
             if !changes.contains(&change) {
@@ -126,10 +143,39 @@ impl ExpectedChange {
 
     /// The hash of that field's key.
     pub fn key(&self, rules: &JsonRules) -> Option<u32> {
-        let Subject::Field(name) = &self.0 else {
+        match &self.0 {
+            Subject::Field(name) => Some(key_of(name, rules.key_seed())),
+            _ => None,
+        }
+    }
+
+    /// Whether it declares that an endpoint has no access check any more.
+    pub fn opens(&self, endpoint: Endpoint<'_>) -> bool {
+        matches!(&self.0, Subject::Opened(it) if it.has_endpoint(endpoint))
+    }
+
+    /// Whether it declares that an endpoint may refuse its requests.
+    pub fn removes(&self, endpoint: Endpoint<'_>) -> bool {
+        matches!(&self.0, Subject::Responses(it)
+            if it.status.is_none_or(|status| status >= 300) && it.requests.has_endpoint(endpoint))
+    }
+
+    /// The fields that it lets be null or empty at an endpoint.
+    pub fn empties(&self, endpoint: Endpoint<'_>, seed: KeySeed) -> Option<EmptyFields> {
+        let Subject::Empty(requests, name) = &self.0 else {
             return None;
         };
-        Some(key_hash(name).unwrap_or_else(|| rules.key(name.as_bytes())))
+        let key = name.as_ref().map(|it| EmptyFields::Key(key_of(it, seed)));
+        let is_here = requests.as_ref().is_none_or(|it| it.has_endpoint(endpoint));
+        is_here.then_some(key.unwrap_or(EmptyFields::All))
+    }
+
+    fn excuses_all(&self) -> bool {
+        match &self.0 {
+            Subject::Responses(it) => it.requests.has_every_path() && !it.is_single_refusal(),
+            Subject::Opened(it) | Subject::Empty(Some(it), None) => it.has_every_path(),
+            _ => false,
+        }
     }
 }
 
@@ -142,73 +188,27 @@ impl Responses {
             Some(expected) => status == expected || ending.is_success(),
             None => ending.is_success() || ending.is_client_error(),
         };
-        is_expected
-            && self
-                .method
-                .as_ref()
-                .is_none_or(|own| own.as_bytes() == method)
-            && self.has_path(target)
+        is_expected && self.requests.has_request(method, target)
     }
 
     /// Whether it excuses one 4xx and nothing else. Such a response never shows that a build works.
     fn is_single_refusal(&self) -> bool {
         self.is_status_only && matches!(self.status, Some(400..500))
     }
+}
 
-    fn has_every_path(&self) -> bool {
-        self.path.ends_with("**") && self.path.bytes().all(|byte| b"/*".contains(&byte))
-    }
+fn key_of(name: &str, seed: KeySeed) -> u32 {
+    key_hash(name).unwrap_or_else(|| seed.key(name.as_bytes()))
+}
 
-    fn has_path(&self, target: &[u8]) -> bool {
-        if self.path == HASHED_FILES {
-            return is_hashed_file(target);
-        }
-        let mut sent = segments(target);
-        for pattern in self.path.split('/').skip(1).map(str::as_bytes) {
-            match (pattern, sent.next()) {
-                (b"**", _) => return true,
-                ([b'*', suffix @ ..], Some(segment)) if segment.ends_with(suffix) => {}
-                (_, Some(segment)) if segment == pattern => {}
-                (_, Some(segment)) if mask(pattern).is_some_and(|it| has_mask(segment, it)) => {}
-                _ => return false,
-            }
-        }
-        sent.next().is_none()
-    }
+fn is_key(name: &str) -> bool {
+    is_field_name(name.as_bytes()) || key_hash(name).is_some()
 }
 
 /// The hash in a name such as `0x1f3c9a2b`. No field's name begins with a digit.
 fn key_hash(name: &str) -> Option<u32> {
     let digits = name.strip_prefix("0x").filter(|it| it.len() == 8)?;
     u32::from_str_radix(digits, 16).ok()
-}
-
-/// The hash in a segment such as `#1f3c`, which stands for a word that verdicts do not show.
-fn mask(segment: &[u8]) -> Option<u16> {
-    let digits = segment.strip_prefix(b"#").filter(|it| it.len() == 4)?;
-    u16::from_str_radix(str::from_utf8(digits).ok()?, 16).ok()
-}
-
-/// Replaces the parameters of a router's template, such as `{id}`, `:id` or `<int:id>`, by the wildcards that filters match.
-fn with_wildcards(path: &str) -> String {
-    let last = path.matches('/').count();
-    let segments = path.split('/').enumerate().map(|(position, segment)| {
-        let enclosed = [('{', '}'), ('<', '>'), ('[', ']')]
-            .into_iter()
-            .find_map(|(open, close)| segment.strip_prefix(open)?.rsplit_once(close));
-        match enclosed {
-            Some((name, ""))
-                if position == last
-                    && ["*", "...", "path:"].iter().any(|it| name.starts_with(it)) =>
-            {
-                "**".to_owned()
-            }
-            Some((_, suffix)) if !suffix.contains('*') => ["*", suffix].concat(),
-            None if segment.len() > 1 && segment.starts_with(':') => "*".to_owned(),
-            _ => segment.to_owned(),
-        }
-    });
-    Vec::from_iter(segments).join("/")
 }
 
 impl From<ExpectedChange> for EncodedChange {
@@ -222,11 +222,13 @@ impl From<ExpectedChange> for EncodedChange {
             Subject::Responses(responses) => responses,
             Subject::Field(name) => return other(FIELD, name),
             Subject::Slower => return other(SLOWER, String::new()),
+            Subject::Opened(_) => return other(OPENED, ExpectedChange(subject).to_string()),
+            Subject::Empty(..) => return other(EMPTY, ExpectedChange(subject).to_string()),
         };
         let mark = if change.is_status_only { ONLY } else { "" };
         Self {
-            method: change.method,
-            path: [mark, &change.path].concat(),
+            method: change.requests.method,
+            path: [mark, &change.requests.path].concat(),
             status: change.status,
         }
     }
@@ -237,13 +239,16 @@ impl From<EncodedChange> for ExpectedChange {
         match encoded.method.as_deref() {
             Some(FIELD) => return Self(Subject::Field(encoded.path)),
             Some(SLOWER) => return Self::SLOWER,
+            Some(OPENED | EMPTY) if let Ok(change) = encoded.path.parse() => return change,
             _ => {}
         }
         let unmarked = encoded.path.strip_prefix(ONLY).map(str::to_owned);
         Self(Subject::Responses(Responses {
-            method: encoded.method,
             is_status_only: unmarked.is_some(),
-            path: unmarked.unwrap_or(encoded.path),
+            requests: Requests {
+                method: encoded.method,
+                path: unmarked.unwrap_or(encoded.path),
+            },
             status: encoded.status,
         }))
     }
@@ -255,16 +260,19 @@ impl fmt::Display for ExpectedChange {
             Subject::Responses(responses) => responses.fmt(f),
             Subject::Field(name) => write!(f, "{FIELD} {name}"),
             Subject::Slower => f.write_str(SLOWER),
+            Subject::Opened(requests) => write!(f, "{requests} {OPENED}"),
+            Subject::Empty(requests, name) => {
+                f.write_str(EMPTY)?;
+                requests.iter().try_for_each(|it| write!(f, " {it}"))?;
+                name.iter().try_for_each(|it| write!(f, " {it}"))
+            }
         }
     }
 }
 
 impl fmt::Display for Responses {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if let Some(method) = &self.method {
-            write!(f, "{method} ")?;
-        }
-        f.write_str(&self.path)?;
+        self.requests.fmt(f)?;
         if self.is_status_only {
             write!(f, " {ONLY}")?;
         }
@@ -280,44 +288,44 @@ impl FromStr for ExpectedChange {
     type Err = ExpectedChangeError;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        if text.trim() == SLOWER {
-            return Ok(Self::SLOWER);
-        }
-        if let [FIELD, name] = Vec::from_iter(text.split_whitespace().take(3)).as_slice()
-            && (is_field_name(name.as_bytes()) || key_hash(name).is_some())
-        {
-            return Ok(Self(Subject::Field((*name).to_owned())));
+        let subject = (text.len() <= LONGEST).then(|| Subject::parse(text));
+        subject.flatten().map(Self).ok_or(ExpectedChangeError)
+    }
+}
+
+impl Subject {
+    fn parse(text: &str) -> Option<Self> {
+        match Vec::from_iter(text.split_whitespace().take(3)).as_slice() {
+            [SLOWER] => return Some(Self::Slower),
+            [FIELD, name] if is_key(name) => return Some(Self::Field((*name).to_owned())),
+            [EMPTY, name] if is_key(name) => {
+                return Some(Self::Empty(None, Some((*name).to_owned())));
+            }
+            _ => {}
         }
         let mut words = text.split_whitespace().peekable();
-        let method = words.next_if(|word| word.bytes().all(|byte| byte.is_ascii_alphabetic()));
-        let path = words.next().unwrap_or_default();
-        let is_status_only = words.next_if_eq(&ONLY).is_some();
-        let status = words.next().map(|word| {
-            if word == ANY_REDIRECT.0 {
-                ANY_REDIRECT.1
-            } else {
-                word.parse().unwrap_or(0)
-            }
-        });
-        let is_valid = text.len() <= LONGEST
-            && path.starts_with('/')
-            && !path.contains("**/")
-            && path
-                .bytes()
-                .all(|byte| byte.is_ascii_graphic() && !b"?;".contains(&byte))
-            && path
-                .split('/')
-                .all(|it| !it.contains('#') || mask(it.as_bytes()).is_some())
-            && status.map_or(!is_status_only, |status| (200..600).contains(&status))
-            && words.next().is_none();
-        let responses = Responses {
-            method: method.map(|method| method.to_ascii_uppercase().replace("GRPC", "POST")),
-            path: with_wildcards(path),
-            status,
-            is_status_only,
+        let is_empty = words.next_if_eq(&EMPTY).is_some();
+        let requests = Requests::take(&mut words)?;
+        let subject = if is_empty {
+            let name = words.next_if(|it| is_key(it));
+            Self::Empty(Some(requests), name.map(str::to_owned))
+        } else if words.next_if_eq(&OPENED).is_some() {
+            Self::Opened(requests)
+        } else {
+            let is_status_only = words.next_if_eq(&ONLY).is_some();
+            let status = match words.next() {
+                None if is_status_only => return None,
+                None => None,
+                Some(word) if word == ANY_REDIRECT.0 => Some(ANY_REDIRECT.1),
+                Some(word) => Some(word.parse().ok().filter(|it| (200..600).contains(it))?),
+            };
+            Self::Responses(Responses {
+                requests,
+                status,
+                is_status_only,
+            })
         };
-        let change = Self(Subject::Responses(responses));
-        is_valid.then_some(change).ok_or(ExpectedChangeError)
+        words.next().is_none().then_some(subject)
     }
 }
 
@@ -462,7 +470,7 @@ mod tests {
             "/#12",
             "/**/old",
             "field",
-            "field order.total",
+            "field order/total",
             "field total 404",
             "field 0x12",
         ] {

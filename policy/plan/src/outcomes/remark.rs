@@ -3,20 +3,21 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::json_start;
-
 /// Why a response does not show that a build works.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-#[non_exhaustive]
 pub enum Remark {
     /// It answers a health check, a monitor or a preflight.
     Probe,
     /// It has GraphQL's `errors`.
     GraphqlErrors,
-    /// Its result is in a body that is compressed or too long.
+    /// Its result is in a body that was not read.
     Unreadable,
     /// It answers a cross-origin request without a valid `Access-Control-Allow-Origin`.
     NoCors,
+    /// It is a declared 401, which counts as a success. No such declaration opens its endpoint.
+    Unauthorized,
+    /// The same for a 403.
+    Forbidden,
 }
 
 /// The remarks that filters make on a service's requests.
@@ -24,11 +25,13 @@ pub enum Remark {
 pub struct Remarks(u8);
 
 impl Remark {
-    const ALL: [Self; 4] = [
+    const ALL: [Self; 6] = [
         Self::Probe,
         Self::GraphqlErrors,
         Self::Unreadable,
         Self::NoCors,
+        Self::Unauthorized,
+        Self::Forbidden,
     ];
 
     /// Its word in labels, and in the flags of an exemplar.
@@ -38,6 +41,8 @@ impl Remark {
             Self::GraphqlErrors => "graphql",
             Self::Unreadable => "unreadable",
             Self::NoCors => "no-cors",
+            Self::Unauthorized => "unauthorized",
+            Self::Forbidden => "forbidden",
         }
     }
 
@@ -54,13 +59,9 @@ impl Remark {
         found.unwrap_or((label, None))
     }
 
-    /// The remark on a GraphQL response that starts with these bytes. The first result stands for a batch.
-    #[deprecated(note = "filters read the whole body, and tell persisted-query misses from errors")]
-    pub fn of_graphql(start: &[u8]) -> Option<Self> {
-        let result = start.trim_ascii_start().strip_prefix(b"[").unwrap_or(start);
-        json_start::member(result, "errors")
-            .is_some_and(json_start::is_set)
-            .then_some(Self::GraphqlErrors)
+    /// Whether such a request says nothing about users: a probe, or a declared refusal.
+    pub const fn is_inert(self) -> bool {
+        matches!(self, Self::Probe | Self::Unauthorized | Self::Forbidden)
     }
 }
 
@@ -77,28 +78,5 @@ impl Remarks {
     /// Whether filters make this remark.
     pub const fn has(self, remark: Remark) -> bool {
         self.0 & 1 << remark as u8 != 0
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    #[expect(deprecated, reason = "keeps the released behavior")]
-    fn only_errors_of_the_result_count() {
-        for (body, has_errors) in [
-            (r#"{"data":null,"errors":[{"mess"#, true),
-            (r#" [{"errors":[{}]}]"#, true),
-            (r#"{"data":{"save":{"errors":[{}]}}}"#, false),
-            (r#"{"errors":[],"data":{}}"#, false),
-            ("", false),
-        ] {
-            assert_eq!(
-                Remark::of_graphql(body.as_bytes()).is_some(),
-                has_errors,
-                "{body}"
-            );
-        }
     }
 }

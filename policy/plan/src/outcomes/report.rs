@@ -1,6 +1,6 @@
 //! The body of `POST /v1/delivery/outcomes`: `OMBO`, the format (u8), then in postcard the head, from format 2 on
 //! the zone, from format 3 on the traffic of monitored services, from format 4 on the counts of call chains, in
-//! format 5 the JSON of sampled responses, and each version.
+//! format 5 the payloads of sampled responses, and each version.
 //! A report has the earliest format that can hold it, so a follower forwards what it got.
 
 use serde::{Deserialize, Serialize};

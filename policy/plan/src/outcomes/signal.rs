@@ -25,6 +25,10 @@ pub enum Signal {
     PartlyReady(u32),
     /// The version with this tag has a stream or a WebSocket that has been open for several seconds.
     Streaming(u32),
+    /// The last answer to the probe with this ID has named the build that was deployed.
+    Deployed(u32),
+    /// It has come from another build.
+    Stale(u32),
 }
 
 /// How the canary has answered a request of a smoke test.
@@ -64,6 +68,8 @@ impl Batch {
             Signal::PartlyReady(id) => (service, " partly ready", id),
             Signal::Busy(tag) => (service, " busy", tag),
             Signal::Streaming(tag) => (service, " streaming", tag),
+            Signal::Deployed(id) => (service, " deployed", id),
+            Signal::Stale(id) => (service, " stale", id),
             Signal::Pinned => (service, " pinned", 0),
             Signal::ProbeStatus(id, status) => {
                 name = format!(" status {status}");
@@ -84,6 +90,8 @@ impl Batch {
                 " partly ready" => Some(Signal::PartlyReady(id)),
                 " busy" => Some(Signal::Busy(id)),
                 " streaming" => Some(Signal::Streaming(id)),
+                " deployed" => Some(Signal::Deployed(id)),
+                " stale" => Some(Signal::Stale(id)),
                 " pinned" => Some(Signal::Pinned),
                 " smoke answered" => Some(Signal::Smoke(id, SmokeAnswer::Answered)),
                 " smoke served" => Some(Signal::Smoke(id, SmokeAnswer::Served)),

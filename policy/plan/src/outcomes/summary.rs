@@ -17,6 +17,8 @@ pub(super) struct RequestSummary {
     pub(super) is_grpc: bool,
     pub(super) graphql: GraphqlHint,
     pub(super) is_probe: bool,
+    /// Whether it asks for a page, a file, a range or a stream, and so is no call of an API.
+    pub(super) wants_other_content: bool,
     pub(super) cross_origin: Option<CrossOrigin>,
 }
 
@@ -26,7 +28,7 @@ impl RequestSummary {
         let [mut method, mut target, mut request_id, mut trace_id] = [&[][..]; 4];
         let [mut kind, mut agent] = [&[][..]; 2];
         let mut graphql = GraphqlHint::Absent;
-        let mut origin = None;
+        let (mut origin, mut wants_other_content) = (None, false);
         for (name, value) in headers.iter() {
             graphql = graphql.max(GraphqlHint::of_header(name, value));
             match name {
@@ -35,6 +37,12 @@ impl RequestSummary {
                 b"content-type" => kind = value,
                 b"user-agent" if is_anonymous => agent = value,
                 b"origin" if !value.is_empty() => origin = Some(value),
+                b"sec-fetch-dest" => wants_other_content |= value != b"empty",
+                b"accept" => {
+                    wants_other_content |= value.starts_with(b"text/html,application/xhtml")
+                        || value == b"text/event-stream";
+                }
+                b"range" | b"upgrade" => wants_other_content = true,
                 b"x-request-id" => request_id = value,
                 b"traceparent" => trace_id = value.get(3..35).unwrap_or_default(),
                 b"x-b3-traceid" | b"b3" if trace_id.is_empty() => trace_id = value,
@@ -55,6 +63,7 @@ impl RequestSummary {
             is_grpc: kind.starts_with(b"application/grpc"),
             graphql: graphql.max(GraphqlHint::of_target(method, target)),
             is_probe: is_probe(method, path, agent),
+            wants_other_content,
             cross_origin: origin.and_then(|origin| CrossOrigin::new(origin, headers)),
         }
     }

@@ -13,11 +13,11 @@ use crate::json::JsonRules;
 use crate::life_cycle::LifeCycle;
 use crate::measuring::{MeasuredExperiment, Tracking};
 use crate::monitoring::MonitoredService;
-use crate::outcomes::{CountedService, CountingOptions, ExpectedChange, Remarks};
+use crate::outcomes::{Comparison, CountedService, CountingOptions, ExpectedChange, Remarks};
 use crate::path::folded;
 use crate::pattern::Pattern;
 use crate::pins::PinPlan;
-use crate::probe::{Probe, ProbeOptions, ProbeRequest};
+use crate::probe::{BuildEvidence, Probe, ProbeOptions, ProbeRequest};
 use crate::roles::RolePlan;
 use crate::route_apis::RouteApis;
 use crate::share::Share;
@@ -162,18 +162,21 @@ impl PlanBuilder {
         all.push(Some(Arc::new(rules)));
     }
 
-    /// Lets filters probe the cluster of a slot.
-    pub fn probe(&mut self, service: &str, cluster: &str, id: u32, request: ProbeRequest) {
-        self.probe_with(service, cluster, id, (request, ProbeOptions::default()));
+    /// Lets filters report encodings and streams, for the counted service that is added next.
+    pub fn compare(&mut self, comparison: Comparison) {
+        let all = &mut self.plan.counting.comparisons;
+        all.resize(self.plan.services.len(), None);
+        all.push(Some(Arc::new(comparison)));
     }
 
-    /// The same with options.
-    pub fn probe_with(
+    /// Lets filters probe the cluster of a slot.
+    pub fn probe(
         &mut self,
         service: &str,
         cluster: &str,
         id: u32,
         (request, options): (ProbeRequest, ProbeOptions),
+        evidence: Option<BuildEvidence>,
     ) {
         self.plan.probes.push(Probe {
             service: service.to_owned(),
@@ -181,6 +184,7 @@ impl PlanBuilder {
             id,
             request,
             options,
+            evidence,
         });
     }
 

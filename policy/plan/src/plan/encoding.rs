@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::{Bindings, Plan, ServiceExtension};
 use crate::decisions::{DecisionTable, DecodeError};
 use crate::document::DocumentError;
-use crate::probe::ProbeOptions;
+use crate::probe::{BuildEvidence, ProbeOptions};
 use crate::targeting::{Matcher, Targeting};
 use crate::token::TokenPlan;
 use crate::vocabulary::SentHeaders;
@@ -67,6 +67,7 @@ impl Plan {
         let sent: Vec<SentHeaders> = extensions.iter().map(|it| it.sent).collect();
         let diversions = decisions.diversions();
         let probe_options = Vec::from_iter(self.probes.iter().map(|it| it.options));
+        let probe_evidence = Vec::from_iter(self.probes.iter().map(|it| &it.evidence));
         let json_rules = self.counting.json.iter().flatten();
         let json_secrets = Vec::from_iter(json_rules.map(|it| it.secret));
         // Sections have no names, so a document has all of them up to the last one that it needs.
@@ -117,6 +118,14 @@ impl Plan {
             ),
             (!self.unit_claims.is_empty(), encoded(&self.unit_claims)),
             (!self.route_apis.is_empty(), encoded(&self.route_apis)),
+            (
+                !self.counting.comparisons.is_empty(),
+                encoded(&self.counting.comparisons),
+            ),
+            (
+                probe_evidence.iter().any(|it| it.is_some()),
+                encoded(&probe_evidence),
+            ),
             // This one stays last. In place of a missing list, its first byte reads as an empty one.
             (
                 !self.slot_note.is_empty(),
@@ -229,7 +238,17 @@ impl Plan {
                 (plan.unit_claims, rest) = postcard::take_from_bytes(rest)?;
             }
             if !rest.is_empty() {
-                (plan.route_apis, _) = postcard::take_from_bytes(rest)?;
+                (plan.route_apis, rest) = postcard::take_from_bytes(rest)?;
+            }
+            if !rest.is_empty() {
+                (plan.counting.comparisons, rest) = postcard::take_from_bytes(rest)?;
+            }
+            if !rest.is_empty() {
+                let evidence: Vec<Option<BuildEvidence>>;
+                (evidence, _) = postcard::take_from_bytes(rest)?;
+                for (probe, evidence) in plan.probes.iter_mut().zip(evidence) {
+                    probe.evidence = evidence;
+                }
             }
             plan.take_first_section(first);
             plan.collect_token_headers();

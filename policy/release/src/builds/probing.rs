@@ -171,6 +171,12 @@ impl Signals {
         statuses.max().map(|(_, status)| status)
     }
 
+    /// Whether another build than the deployed one answers at a slot.
+    #[must_use]
+    pub fn is_stale(&self, probing: &Probing, slot: &Slot) -> bool {
+        self.is_repeated(Signal::Stale(probing.id(slot)))
+    }
+
     /// Whether no Envoy reaches a slot.
     #[must_use]
     pub fn is_dead(&self, probing: &Probing, slot: &Slot) -> bool {
@@ -184,14 +190,7 @@ impl Signals {
         self.has_stopped(Signal::busy(&slot.name), vacated)
     }
 
-    /// Whether pins have recently kept requests from the candidate.
-    #[must_use]
-    #[deprecated(since = "0.4.0", note = "use `has_pinned_during`")]
-    pub fn has_pinned(&self) -> bool {
-        self.heard.contains_key(&Signal::Pinned)
-    }
-
-    /// Whether they have done so since this release got its first users.
+    /// Whether pins have kept requests from the candidate since this release got its first users.
     #[must_use]
     pub fn has_pinned_during(&self, member: &Member) -> bool {
         self.pinned > member.has_users_since
@@ -212,7 +211,7 @@ impl Signals {
     }
 
     /// Allows for one late report.
-    fn is_repeated(&self, signal: Signal) -> bool {
+    pub(super) fn is_repeated(&self, signal: Signal) -> bool {
         let last = self.heard.get(&signal);
         last.is_some_and(|at| self.ticked.since(*at) <= REPEATED.saturating_mul(2))
     }

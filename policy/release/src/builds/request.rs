@@ -59,6 +59,10 @@ pub enum BuildRefusal {
         "{0} does not run the previous stable build: to deploy that again, add the deploy command, as in `--undo --build BUILD -- ./deploy`"
     )]
     NoPrevious(String),
+    #[error(
+        "build {0} has been released before, and such an ID may name another build by now: pass `--retry` to release it again, or use an ID that changes with each build, such as the commit"
+    )]
+    MovingTag(String),
 }
 
 impl BuildCommand {

@@ -176,7 +176,8 @@ fn ramp(inputs: Inputs<'_>, schedule: &Schedule, holds: &[Hold], now: Moment) ->
             .spec
             .rules
             .step_after(view.share(), view.release.target),
-        is_due: schedule.time_to_step(view) == Some(Millis::ZERO),
+        is_due: schedule.time_to_step(view) == Some(Millis::ZERO)
+            && !observed.contract.awaits_streams(view),
         is_overdue: schedule.is_overdue(inputs)
             && !view.terms.is_return
             && !inputs.has_only_shared_doubts(),

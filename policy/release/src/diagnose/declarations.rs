@@ -47,13 +47,13 @@ pub(crate) fn missing(
     let mut findings = [view.findings(), unattributed].concat();
     let room = ExpectedChange::MOST.saturating_sub(view.declared.len());
     let mut changes = Vec::new();
-    if findings.iter().any(Finding::is_about_json) {
-        changes = observed.json.declarations(room);
+    if findings.iter().any(Finding::is_about_contract) {
+        changes = observed.contract.declarations(room);
         if changes.is_empty() || checks::is_refused_for_errors(&findings) {
             return Vec::new();
         }
     }
-    findings.retain(|it| !it.is_about_json() && !it.is_about_caller());
+    findings.retain(|it| !it.is_about_contract() && !it.is_about_caller());
     let of_responses = checks::changes(
         observed.table(),
         observed.situation(view, now),

@@ -102,8 +102,8 @@ pub(crate) fn may_be_the_fix(
     observed: &Observations,
     finding: &Finding,
 ) -> bool {
-    if finding.is_about_json() {
-        return view.terms.is_urgent && !observed.json.reports_failure(finding);
+    if finding.is_about_contract() {
+        return view.terms.is_urgent && !observed.contract.is_broken(finding);
     }
     let since = observed.ticked.before(view.spec.settings.evidence.short);
     view.terms.is_urgent
@@ -151,7 +151,7 @@ pub(super) fn of_parts(
 fn run_checks(view: ReleaseView<'_>, observed: &Observations, now: Moment) -> Vec<Finding> {
     let of_table = || {
         let mut findings = checks::findings(observed.table(), observed.situation(view, now));
-        findings.splice(..0, observed.json.findings(view, now));
+        findings.splice(..0, observed.contract.findings(view, now));
         findings.sort_by_key(|it| Reverse(it.level));
         findings.into_iter()
     };

@@ -99,7 +99,8 @@ pub(super) fn add_advice(inputs: Inputs<'_>, after: &mut Release, now: Moment) {
     match after.phase.share().cmp(&view.share()) {
         Ordering::Less => {
             let mut findings = view.findings().iter();
-            let has_other_cause = findings.any(|it| it.level >= Level::Hold && it.is_about_json());
+            let has_other_cause =
+                findings.any(|it| it.level >= Level::Hold && it.is_about_contract());
             // The later steps of a rollback have less evidence than the first.
             record.split_sessions = observed
                 .table()

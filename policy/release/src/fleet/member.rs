@@ -1,6 +1,6 @@
 //! One release with its stages. This file answers the controller's questions about it, and [`tick`] runs the stages.
 
-mod json;
+mod contract;
 mod tick;
 
 use std::collections::BTreeMap;
@@ -152,7 +152,7 @@ impl Member {
                 &self.spec.settings.limits,
             )
         };
-        self.describe_json(&mut endpoints);
+        self.describe_contract(&mut endpoints);
         endpoints
     }
 

@@ -42,6 +42,9 @@ pub struct VersionRecord {
     /// For a candidate, the hashes of the JSON keys whose names filters are to report.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub asked_keys: Vec<u32>,
+    /// For a candidate, the users whose streams filters are to close.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub reconnects: Vec<u32>,
     /// Whether an alert has said that an Envoy cannot reach it, and that still holds.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_unreached: bool,

@@ -18,6 +18,10 @@ const GROWTH: f64 = 1.5;
 pub struct BuildRecord {
     /// Whether the build was withdrawn at its deadline, without proof of a fault.
     pub inconclusive: bool,
+    /// Whether `degrade.json` was on by default when the release began. One that began in 0.7.0 keeps its settings.
+    #[schemars(skip)]
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub has_default_json: bool,
     /// Whether the split may have caused its rollback.
     #[schemars(skip)]
     #[serde(skip_serializing_if = "Option::is_none")]

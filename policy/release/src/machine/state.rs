@@ -231,7 +231,10 @@ impl Release {
             failed: None,
             followed: None,
             serial: policy.serial,
-            record: BuildRecord::default(),
+            record: BuildRecord {
+                has_default_json: true,
+                ..BuildRecord::default()
+            },
         }
     }
 

@@ -22,7 +22,7 @@ use strum::{IntoStaticStr, VariantArray};
 pub use crate::checks::StableFault;
 use crate::duration::{Millis, Moment};
 use crate::finding::{self, Check, Finding, Level, Measure, MeasureKind};
-pub use crate::observe::json::JsonChange;
+pub use crate::observe::contract::ContractChange;
 use crate::samples::{Counts, Ending, Exemplar, Row, Sample, Sum};
 use crate::settings::Settings;
 use crate::table::Table;

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use super::contract::Intake;
 use super::{Observations, ReleaseSamples, RouteSamples, Samples, outage};
 use crate::checks;
 use crate::duration::Moment;
@@ -64,6 +65,7 @@ impl Observations {
         let mut span = view.release.trial(now, &view.spec.rules);
         span.is_warmup |= self.is_cold(view, now);
         let critical = self.add_rows(view, own, all, span.is_warmup);
+        self.compare_contract(view, all);
         let whole = self.evidence.whole(totals(own), rows);
         self.availability
             .observe(&whole, rows, settings.limits.latency, now);
@@ -112,6 +114,15 @@ impl Observations {
                 &view.spec.settings,
             );
         }
+    }
+
+    fn compare_contract(&mut self, view: ReleaseView<'_>, all: &Samples) {
+        let (table, now) = (&self.evidence.table, self.ticked);
+        if let Some(sample) = all.sample(view.service).filter(|_| view.is_compared()) {
+            self.contract
+                .add_sample(sample.into(), Intake { table, view, now });
+        }
+        self.contract.compare(table, view, now);
     }
 
     fn observe_capacity(&mut self, view: ReleaseView<'_>, whole: &Sides<Sample>, rows: &[Row]) {
@@ -241,11 +252,11 @@ impl Observations {
 
     /// Whether a check may ask for a rollback before the next scheduled judgement.
     fn has_urgent_check(&self, view: ReleaseView<'_>) -> bool {
-        let of_json = self.json.findings(view, self.ticked);
+        let of_contract = self.contract.findings(view, self.ticked);
         view.release.may_fail_back(self.ticked, Trigger::Sustained)
             && view.judgement.is_none_or(|it| it.fired.is_none())
             && (checks::is_urgent(self.table(), self.situation(view, self.ticked))
-                || of_json.iter().any(|it| it.level == Level::FailBack))
+                || of_contract.iter().any(|it| it.level == Level::FailBack))
     }
 
     /// Adds what Envoy's routing and the guardrails show.

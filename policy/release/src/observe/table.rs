@@ -48,6 +48,7 @@ pub(crate) use pages::is_code;
 use parameters::Parameters;
 use profile::Counters;
 pub(crate) use profile::Profile;
+pub(crate) use scopes::by_label;
 pub use strangers::SplitSessions;
 use strangers::Strangers;
 pub use summary::Seen;

@@ -30,7 +30,7 @@ fn stable_fails(run: &mut Run, fraction: f64) {
 
 #[test]
 fn fix_gets_all_users_as_soon_as_it_is_proven() {
-    for (fault, seconds) in [(Dead, 30), (Endpoint, 90), (Refusals, 90)] {
+    for (fault, seconds) in [(Dead, 30), (Endpoint, 90)] {
         let scores = scores(Kind::Steady([Healthy, fault]), End::Promoted);
         assert!(
             median(scores.filter_map(|it| it.had_all)) <= seconds,

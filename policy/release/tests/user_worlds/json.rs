@@ -9,13 +9,8 @@ use super::*;
 fn found(api: &Api) -> Vec<String> {
     let member = api.site.member();
     let findings = member.judgement.iter().flat_map(|it| &it.findings);
-    let changes = findings.flat_map(|it| member.json_changes(it));
+    let changes = findings.flat_map(|it| member.contract_changes(it));
     changes.map(|it| it.description).collect()
-}
-
-fn warnings(api: &Api) -> Vec<&str> {
-    let warnings = api.site.member().json_warnings().iter();
-    warnings.map(|it| &*it.description).collect()
 }
 
 fn declarations(api: &Api) -> &[String] {
@@ -26,21 +21,33 @@ fn declarations(api: &Api) -> &[String] {
 fn wrong_json_is_named_and_stopped_within_25_users() {
     for (seed, (bug, description, declaration)) in (0..).zip([
         (Change::RenamedField, "`total` is missing", "field total"),
-        (Change::NullField, "`total` is null or empty", "field total"),
+        (
+            Change::NullField,
+            "`total` is null or empty",
+            "empty GET /orders/* total",
+        ),
         (
             Change::NumberAsString,
             "`total` is a string instead of a number",
             "field total",
         ),
         (Change::Envelope, "`code` reports a failure", ""),
-        (Change::EmptyList, "`items` is empty", "field items"),
+        (
+            Change::EmptyList,
+            "`items` is empty",
+            "empty GET /orders/* items",
+        ),
         (Change::RenamedInList, "`sku` is missing", "field sku"),
         (
             Change::NullBody,
             "the body is null or empty",
-            "GET /orders/* 200",
+            "empty GET /orders/*",
         ),
-        (Change::LostMap, "`approvers` is empty", "field approvers"),
+        (
+            Change::LostMap,
+            "`approvers` is empty",
+            "empty GET /orders/* approvers",
+        ),
     ]) {
         let mut api = match Change::BLANKS.contains(&bug) {
             true => Api::strict(seed, bug),
@@ -60,25 +67,73 @@ fn harmless_changes_are_promoted_and_name_no_other_key() {
         assert_eq!(api.release(), Promoted, "{change:?}: {:?}", found(&api));
         if !matches!(change, Change::ColdProcess | Change::ColdCache) {
             assert_eq!(api.names, [""; 0]);
-            assert_eq!(warnings(&api), [""; 0]);
         }
     }
 }
 
 #[test]
-fn nulls_and_empty_containers_only_warn_and_hold_no_step() {
-    let mut equal = Api::new(1, Change::Equal);
-    assert_eq!(equal.release(), Promoted);
-    for (change, expected) in [
-        (Change::NullField, "`total` is null or empty"),
-        (Change::EmptyList, "`items` is empty"),
-        (Change::LostMap, "`approvers` is empty"),
-        (Change::ColdProcess, "several fields are null or empty"),
+fn lasting_nulls_hold_a_build_until_they_are_declared() {
+    for change in Change::BLANKS {
+        let mut first = Api::new(1, change);
+        assert_eq!(first.release(), Inconclusive, "{change:?}");
+        assert!(first.site.highest <= 25.0, "{change:?}");
+        for (change, verdict) in [(change, Promoted), (Change::RenamedField, RolledBack)] {
+            let mut rerun = Api::new(2, change);
+            rerun.site.declare(declarations(&first));
+            assert_eq!(rerun.release(), verdict, "{:?}", found(&rerun));
+        }
+    }
+}
+
+#[test]
+fn empty_list_is_declared_for_its_own_key_and_endpoint() {
+    for (declaration, verdict) in [
+        ("empty items", Promoted),
+        ("empty /orders/{id} items", Promoted),
+        ("empty /teams/* items", Inconclusive),
+        ("empty /orders/* total", Inconclusive),
     ] {
-        let mut api = Api::new(1, change);
-        assert_eq!(api.release(), Promoted, "{change:?}: {:?}", found(&api));
-        assert_eq!(warnings(&api), [expected]);
-        assert_eq!(api.site.second, equal.site.second, "{change:?}");
+        let mut api = Api::new(1, Change::EmptyList);
+        api.site.declare(&[declaration.to_owned()]);
+        assert_eq!(api.release(), verdict, "{declaration}");
+    }
+}
+
+#[test]
+fn release_that_began_without_the_default_keeps_its_settings() {
+    let as_in_0_7: fn(String) -> String =
+        |it| it.replace(r#""has_default_json":true"#, r#""has_default_json":false"#);
+    for (edit, verdict) in [(as_in_0_7, Promoted), (|it| it, RolledBack)] {
+        let mut api = Api::new(1, Change::RenamedField);
+        api.site.terms.has_default_json = true;
+        api.site.start_with(edit);
+        assert_eq!(api.release(), verdict);
+    }
+}
+
+#[test]
+fn lost_property_stops_a_build() {
+    for (seed, (name, setup, description)) in (0..).zip(properties::BUGS) {
+        let mut api = properties::world(seed, 20.0, setup);
+        assert!(matches!(api.release(), RolledBack | Inconclusive), "{name}");
+        assert!(
+            found(&api).concat().contains(description),
+            "{name}: {:?}",
+            found(&api)
+        );
+    }
+}
+
+#[test]
+fn worlds_that_resemble_a_lost_property_are_promoted() {
+    for (seed, (name, setup)) in (0..).zip(properties::HARMLESS) {
+        let mut api = properties::world(seed, 20.0, setup);
+        assert_eq!(
+            api.release(),
+            Promoted,
+            "{name}: {:?}",
+            api.site.member().judgement
+        );
     }
 }
 
@@ -87,11 +142,11 @@ fn only_a_container_may_be_another_empty_one() {
     let cases: [(Orders, _); 3] = [
         (
             |side, _, _| json!({ "a": ([json!([]), json!({ "b": 1 })][side]) }),
-            Promoted,
+            Inconclusive,
         ),
         (
             |side, _, _| json!({ "a": ([json!({}), json!([1])][side]) }),
-            Promoted,
+            Inconclusive,
         ),
         (
             |side, _, _| json!({ "a": ([json!({}), json!(5)][side]) }),
@@ -118,7 +173,10 @@ fn nulls_of_a_new_process_hide_no_missing_key() {
     };
     let mut api = with_orders(orders, 20.0);
     assert_eq!(api.release(), RolledBack);
-    assert_eq!(found(&api), ["`total` is missing"]);
+    assert_eq!(
+        found(&api),
+        ["`total` is missing", "several fields are null or empty"]
+    );
 }
 
 #[test]
@@ -269,7 +327,7 @@ fn fixes_and_cold_starts_are_promoted() {
     ];
     for (name, orders) in cases {
         let mut api = with_orders(orders, 200.0);
-        api.site = Site::new(9, |_, terms| terms.tolerates_blank_json = false);
+        api.site = Site::strict(9);
         assert_eq!(api.release(), Promoted, "{name}: {:?}", found(&api));
     }
 }

@@ -4,10 +4,12 @@
 use std::sync::Arc;
 
 use ombre_plan::json::{JsonRules, StructureReader};
-use ombre_plan::outcomes::{BodySampler, Content, Fingerprint, SampledBody, Sampler, build_tag};
+use ombre_plan::outcomes::{
+    BodySampler, Content, Ending, Fingerprint, Payload, SampledBody, Sampler, build_tag,
+};
 use serde_json::{Value, json};
 
-use super::site::{OK, Reply, SERVICE, Site, Verdict, word};
+use super::site::{OK, Reply, SERVICE, Site, Verdict, reply, word};
 use crate::random::Random;
 
 /// The sizes are equal, so that only the structure can stop a build.
@@ -40,6 +42,17 @@ pub(crate) enum Change {
     ErrorKey,
 }
 
+/// A request at one build.
+#[derive(Clone, Copy)]
+pub(crate) struct Exchange<'e> {
+    pub(crate) is_candidate: bool,
+    pub(crate) second: u64,
+    pub(crate) user: u64,
+    pub(crate) path: &'e str,
+    /// From 0 to 1, and the same at both builds.
+    pub(crate) luck: f64,
+}
+
 /// One release.
 pub(crate) struct Api {
     pub(crate) site: Site,
@@ -52,6 +65,15 @@ pub(crate) struct Api {
     pub(crate) builds: [Change; 2],
     /// Replaces the orders of both builds. It gets the position of the build, the second and the user.
     pub(crate) orders: Option<fn(usize, u64, u64) -> Value>,
+    /// The candidate has the stable build's orders once it has served so many.
+    pub(crate) cold_orders: u64,
+    served_orders: u64,
+    /// How each build ends a request.
+    pub(crate) ending: fn(Exchange<'_>) -> Ending,
+    /// What a filter reports in place of a body's JSON.
+    pub(crate) payload: fn(Exchange<'_>) -> Option<Payload>,
+    /// The requests of a second that a scanner without cookies sends. Both builds answer 401.
+    pub(crate) scans: f64,
     /// The users who have got the candidate's orders.
     pub(crate) reached: std::collections::BTreeSet<u64>,
     /// Every name that has left the filter.
@@ -82,7 +104,7 @@ impl Change {
         Self::RenamedInList,
         Self::ErrorKey,
     ];
-    /// These lose data, which stops a build only under `json: strict`.
+    /// These lose data, which holds a build until its deadline. `json: strict` rolls it back.
     pub(crate) const BLANKS: [Self; 4] = [
         Self::NullField,
         Self::EmptyList,
@@ -154,6 +176,11 @@ impl Api {
             skew: 3,
             builds: [candidate, Change::Equal],
             orders: None,
+            cold_orders: u64::MAX,
+            served_orders: 0,
+            ending: |_| Ending::Ok,
+            payload: |_| None,
+            scans: 0.0,
             reached: Default::default(),
             names: Vec::new(),
             lull: random.next() % 300,
@@ -167,7 +194,7 @@ impl Api {
     /// The same with `json: strict`.
     pub(crate) fn strict(seed: u64, candidate: Change) -> Self {
         Self {
-            site: Site::new(seed, |_, terms| terms.tolerates_blank_json = false),
+            site: Site::strict(seed),
             ..Self::new(seed, candidate)
         }
     }
@@ -182,8 +209,13 @@ impl Api {
             self.rules.asked = self.site.member().asked_keys();
             let requests = 0..self.random.arrivals(self.rate);
             let bodies = Vec::from_iter(requests.filter_map(|_| self.request(&rules)));
+            for _ in 0..self.random.arrivals(self.scans) {
+                let line = format!("GET /{}", word(self.random.next() % 60));
+                self.site
+                    .send(None, &line, [reply(Ending::Unauthorized); 2]);
+            }
             let now = self.site.circumstances().now;
-            self.site.fleet.observe_json(&bodies, now);
+            self.site.fleet.observe_bodies(&bodies, now);
             self.site.tick();
         }
         self.site.verdict()
@@ -198,18 +230,27 @@ impl Api {
             14..16 => "/online".to_owned(),
             _ => format!("/{}", word((40.0 * self.random.fraction().powi(2)) as u64)),
         };
-        let side = self
-            .site
-            .serve(Some(user), &format!("GET {path}"), [JSON; 2]);
+        let (second, luck) = (self.site.second, Random(self.random.0 ^ user).fraction());
+        let exchanges = [true, false].map(|is_candidate| Exchange {
+            is_candidate,
+            second,
+            user,
+            path: &path,
+            luck,
+        });
+        let replies = exchanges.map(|it| Reply {
+            ending: (self.ending)(it),
+            ..JSON
+        });
+        let side = self.site.serve(Some(user), &format!("GET {path}"), replies);
         if side == 0 && path == "/orders/7" {
             self.reached.insert(user);
+            self.served_orders += 1;
         }
         let fingerprint = Fingerprint::new(Random(user).next());
-        let share = Some(self.site.member().release.phase.share());
-        let line = [b"GET", path.as_bytes()];
-        if !self
-            .body_sampler
-            .picks(rules, share, line, Some(fingerprint))
+        let (step, line) = (self.site.sample_step(rules), [b"GET", path.as_bytes()]);
+        if replies[side].ending != Ending::Ok
+            || !self.body_sampler.picks(step, line, Some(fingerprint))
         {
             return None;
         }
@@ -223,9 +264,11 @@ impl Api {
             .clone_from([&attempt.candidate, &attempt.stable][side]);
         body.build = build_tag(attempt.build_id.as_deref());
         self.sampler.endpoint().clone_into(&mut body.endpoint);
-        (body.user, body.structure) = (fingerprint.get(), reader.finish());
-        let names = body.structure.iter().flat_map(|it| it.names());
-        self.names.extend(names.map(|(_, name)| name.to_owned()));
+        let structure = reader.conclude()?;
+        self.names
+            .extend(structure.names().map(|(_, name)| name.to_owned()));
+        body.user = fingerprint.get();
+        body.payload = (self.payload)(exchanges[side]).unwrap_or(Payload::Json(structure));
         Some(body)
     }
 
@@ -233,6 +276,7 @@ impl Api {
     fn body(&self, path: &str, user: u64, side: usize) -> Value {
         let mut own = Random(user << 16 ^ u64::from(build_tag(Some(path))));
         let second = self.site.second;
+        let side = side.max((self.served_orders > self.cold_orders).into());
         match path {
             "/orders/7" if let Some(orders) = self.orders => orders(side, second, user),
             "/orders/7" => self.builds[side].order(&mut own, second),

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use ombre_plan::json::{JsonRules, StructureReader};
 use ombre_plan::outcomes::{
-    Batch, BodySampler, Content, Ending, Fingerprint, SampledBody, Sampler, build_tag,
+    Batch, BodySampler, Content, Ending, Fingerprint, Payload, SampledBody, Sampler, build_tag,
 };
 
 use super::catalog::{self, Call, Catalog};
@@ -87,8 +87,6 @@ impl LargeApi {
             if self.random.fraction() < self.scans / (1.0 + self.scans) {
                 let line = catalog::scan(&mut self.random);
                 self.site.send(None, &line, [reply(Ending::NotFound); 2]);
-                // The filter decides before it knows that the answer has no JSON.
-                self.picks(&rules, &line, None);
             } else if let Some(body) = self.call(&rules) {
                 batch.add_body(body);
             }
@@ -96,7 +94,7 @@ impl LargeApi {
         let reported = batch.take_encoded_bodies().unwrap_or_default();
         batch.merge_encoded_bodies(&reported);
         let now = self.site.circumstances().now;
-        self.site.fleet.observe_json(batch.bodies(), now);
+        self.site.fleet.observe_bodies(batch.bodies(), now);
         self.site.tick();
     }
 
@@ -122,7 +120,7 @@ impl LargeApi {
 
         let user = Fingerprint::new(Random(call.user).next());
         let is_read =
-            self.picks(rules, &call.line, Some(user)) && replies[side].ending == Ending::Ok;
+            replies[side].ending == Ending::Ok && self.picks(rules, &call.line, Some(user));
         let has_total = match is_target {
             true => builds[side] != Build::LosesField,
             false => call.endpoint.is_multiple_of(3),
@@ -132,9 +130,9 @@ impl LargeApi {
 
     fn picks(&mut self, rules: &JsonRules, line: &str, user: Option<Fingerprint>) -> bool {
         let (method, path) = line.split_once(' ').expect("a method and a path");
-        let share = Some(self.site.member().release.phase.share());
+        let step = self.site.sample_step(rules);
         let line = [method, path].map(str::as_bytes);
-        self.site.terms.compares_json && self.body_sampler.picks(rules, share, line, user)
+        self.site.terms.compares_json && self.body_sampler.picks(step, line, user)
     }
 
     fn body(
@@ -156,7 +154,8 @@ impl LargeApi {
             .clone_from([&attempt.candidate, &attempt.stable][side]);
         body.build = build_tag(attempt.build_id.as_deref());
         self.sampler.endpoint().clone_into(&mut body.endpoint);
-        (body.user, body.structure) = (user.get(), reader.finish());
+        body.user = user.get();
+        body.payload = reader.conclude().map_or(Payload::Unread, Payload::Json);
         body
     }
 }

@@ -5,9 +5,10 @@ use std::collections::BTreeMap;
 use ombre_language::load::load_text;
 use ombre_language::policy::SlotTables;
 use ombre_plan::document::Revision;
+use ombre_plan::json::JsonRules;
 use ombre_plan::outcomes::{
     Batch, Content, Ending, ExpectedChange, Fingerprint, Latency, MissedFile, NamedUnits, Outcome,
-    OutcomeDetails, Remark, Sampler, Shape, Tally, sample_of, statuses_of,
+    OutcomeDetails, Remark, SampleStep, Sampler, Shape, Tally, sample_of, statuses_of,
 };
 use ombre_release::breaker::ClusterChange;
 use ombre_release::builds::{BuildCommand, BuildRequest, Slots};
@@ -162,10 +163,30 @@ impl Site {
         })
     }
 
+    /// The same with `json: strict`.
+    pub(crate) fn strict(seed: u64) -> Self {
+        Self::new(seed, |_, terms| {
+            (terms.tolerates_blank_json, terms.is_strict) = (false, true);
+        })
+    }
+
+    /// The budget from which a filter picks bodies now.
+    pub(crate) fn sample_step(&self, rules: &JsonRules) -> SampleStep {
+        SampleStep {
+            key: self.member().release.phase.share().slots().into(),
+            is_urgent: !rules.asked.is_empty(),
+        }
+    }
+
     /// Starts the controller with the stored release.
     pub(crate) fn start(&mut self) {
+        self.start_with(|json| json);
+    }
+
+    /// The same after an edit of what is stored.
+    pub(crate) fn start_with(&mut self, edit: fn(String) -> String) {
         let stored = self.fleet.members().map(|(name, member)| {
-            let json = serde_json::to_string(&member.release).expect("JSON");
+            let json = edit(serde_json::to_string(&member.release).expect("JSON"));
             let release = serde_json::from_str(&json).expect("a release");
             (name.to_owned(), (member.attempt.clone(), release))
         });

@@ -1,5 +1,6 @@
 //! Releases on what `ombre init --canary` writes.
 
+use ombre_plan::filter_kind::FilterKind;
 use ombre_tests::load::Load;
 use ombre_tests::poll::eventually;
 use ombre_tests::process::{Group, Process};
@@ -17,11 +18,25 @@ pub(super) fn failing() -> Faults {
 
 /// Starts a service whose builds get half of the users and a short watch, and returns its canary.
 pub(super) async fn start(site: &mut Site, manager: Value, note: &str) -> Result<Upstream> {
+    start_with(FilterKind::Wasm, site, manager, note).await
+}
+
+pub(super) async fn start_with(
+    filter: FilterKind,
+    site: &mut Site,
+    manager: Value,
+    note: &str,
+) -> Result<Upstream> {
     let canary = Upstream::start("canary", ([127, 0, 0, 1], 0).into()).await?;
     site.configure(&[listener(site.traffic, manager)])?;
     let written = site.init(
         "envoy.yaml",
-        &["--canary", &format!("shop={}", canary.address())],
+        &[
+            "--canary",
+            &format!("shop={}", canary.address()),
+            "--filter",
+            filter.name(),
+        ],
     )?;
     ensure!(written["notes"].to_string().contains(note), "{written:#}");
     site.edit(

@@ -180,6 +180,11 @@ impl Site {
         self.controller.as_ref().context("no controller")
     }
 
+    /// Envoy's resident memory, in bytes.
+    pub(super) fn envoy_memory(&mut self) -> Result<u64> {
+        self.envoy.as_mut().context("no Envoy")?.process().memory()
+    }
+
     pub(super) fn promoter(&self, service: &str) -> Result<Promoter> {
         Promoter::start(self.controller()?, service)
     }

@@ -3,7 +3,7 @@
 use axum::Router;
 use axum::http::HeaderMap;
 
-use ombre_tests::gzip::gzip;
+use ombre_tests::compression::gzip;
 
 use super::verdicts::{replace, setup};
 use super::*;

@@ -18,7 +18,9 @@ pub(super) fn options(
     service: &WrittenService,
 ) -> CountingOptions {
     let evidence = raw.evidence.unwrap_or_default();
-    if raw.json != JsonMode::Off && evidence.source == Some(EvidenceSource::Statistics) {
+    if raw.json.is_some_and(|it| it != JsonMode::Off)
+        && evidence.source == Some(EvidenceSource::Statistics)
+    {
         at.key("json")
             .error("Envoy's statistics do not show bodies: remove it, or `evidence.source`");
     }

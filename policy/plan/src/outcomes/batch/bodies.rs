@@ -1,4 +1,4 @@
-//! The part of a batch that has the JSON of sampled responses.
+//! The part of a batch that says what sampled responses have carried.
 
 use serde::{Deserialize, Serialize};
 
@@ -10,9 +10,8 @@ const MOST_REPORTED: usize = 256;
 /// The same for a sum of batches.
 const MOST_KEPT: usize = 8 * MOST_REPORTED;
 
-/// One response with JSON.
+/// One successful response, or one stream.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct SampledBody {
     /// The name of its service.
     pub service: String,
@@ -24,12 +23,44 @@ pub struct SampledBody {
     pub endpoint: String,
     /// The [fingerprint](crate::outcomes::Fingerprint) of its user.
     pub user: u32,
-    /// `None` if it could not be read.
-    pub structure: Option<Structure>,
+    /// What it has carried.
+    pub payload: Payload,
+}
+
+/// What a response has carried. Reports hold its position, so a new variant goes at the end. Only a plan with a
+/// [`Comparison`](crate::outcomes::Comparison) gets more than the first two.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Payload {
+    /// JSON that the filter has skipped, for a limit or a budget.
+    #[default]
+    Unread,
+    /// A body that is labeled as JSON.
+    Json(Structure),
+    /// Anything else, or nothing, where a client may expect JSON.
+    NoJson,
+    /// A body that decodes, and whose content is not compared.
+    Other,
+    /// A body that does not match its `Content-Encoding`.
+    Corrupt,
+    /// A body in an encoding that browsers do not decode.
+    UnknownEncoding,
+    /// A WebSocket or an event stream.
+    Stream(StreamState),
+}
+
+/// What has become of a handshake.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum StreamState {
+    /// The version has not opened a stream, or has closed the WebSocket at once.
+    Refused,
+    /// The stream is open, or was.
+    Open,
+    /// It has long been open at the stable version, and its user now belongs to the candidate.
+    Movable,
 }
 
 impl Batch {
-    /// The sampled responses with JSON, of all services.
+    /// The sampled responses of all services.
     pub fn bodies(&self) -> &[SampledBody] {
         &self.bodies
     }
@@ -111,7 +142,7 @@ pub(in crate::outcomes) fn take_bodies(
         [&body.service, &body.version, &body.endpoint]
             .iter()
             .all(|it| is_name(it))
-            && body.structure.as_ref().is_none_or(Structure::is_valid)
+            && !matches!(&body.payload, Payload::Json(it) if !it.is_valid())
     };
     (bodies.len() <= MOST_REPORTED && bodies.iter().all(is_valid)).then_some((bodies, rest))
 }

@@ -10,9 +10,7 @@ impl CountedRequest {
     /// Whether the errors in its response are read, because it is a GraphQL call.
     pub const fn is_graphql(&self) -> bool {
         let details = &self.details;
-        details.summary.is_graphql()
-            && details.remarks.has(Remark::GraphqlErrors)
-            && !details.is_unsampled
+        details.summary.is_graphql() && details.remarks.has(Remark::GraphqlErrors)
     }
 
     /// Whether its response may be the miss of a persisted query, even if its errors are not read.
@@ -26,6 +24,12 @@ impl CountedRequest {
     pub fn build_key(&self) -> Option<u64> {
         let seed = u64::from(self.version()?.build) << 8 | u64::from(self.version);
         Some(xxh64(self.service.as_ref()?.name.as_bytes(), seed))
+    }
+
+    /// A hash of its service, or zero if no release counts it.
+    pub fn service_key(&self) -> u64 {
+        let service = self.service.as_ref();
+        service.map_or(0, |it| xxh64(it.name.as_bytes(), 0))
     }
 
     /// Whether its response is checked for `Access-Control-Allow-Origin`.

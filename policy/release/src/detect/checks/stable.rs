@@ -125,7 +125,7 @@ fn examine(
     let is_fault = match measure {
         Measure::Failed => surely > settings.limits.errors && stable.hits >= FEWEST_USERS,
         // Healthy versions refuse some clients too.
-        _ => surely > 0.5 && part.has_crowd,
+        _ => surely > OUTAGE && part.has_crowd,
     };
     if !is_fault
         || is_lower(count(newest.stable).pair(), stable.pair())
@@ -157,9 +157,11 @@ fn examine(
         && wilson::contrast(totals.stable.pair(), totals.candidate.pair()) > part.budget.users;
     let extent = match growth {
         _ if is_outage => Extent::Outage,
+        // The end of some refusals is a new endpoint or a lost check, and no reason to hurry.
+        _ if measure != Measure::Failed => return None,
         None if is_fixed && start.hits > 0 => Extent::Partial,
         // A step back is judged by the errors of all requests.
-        _ if !is_whole || measure != Measure::Failed => return None,
+        _ if !is_whole => return None,
         Some(Level::Hold) if is_steady => Extent::Partial,
         Some(_) => Extent::Unsettled,
         None => return None,

@@ -9,6 +9,7 @@ use crate::fleet::proposal::Proposal;
 use crate::judge::Assessment;
 use crate::machine::{Action, Hold};
 use crate::observe::Samples;
+use crate::observe::contract::Intake;
 use crate::spec::ReleaseSpec;
 use crate::tick::Side;
 use crate::view::ReleaseView;
@@ -154,7 +155,7 @@ impl Member {
     }
 
     /// Takes those of the sampled responses that its own builds have given.
-    pub(in crate::fleet) fn observe_json(&mut self, bodies: &[SampledBody], now: Moment) {
+    pub(in crate::fleet) fn observe_bodies(&mut self, bodies: &[SampledBody], now: Moment) {
         let (view, Stages { observed, .. }) = self.split();
         let attempt = &view.spec.attempt;
         let build = build_tag(attempt.build_id.as_deref());
@@ -166,10 +167,11 @@ impl Member {
             }
             _ => None,
         });
-        if view.terms.compares_json && view.release.has_users() {
+        let table = &observed.evidence.table;
+        for (side, body) in sided.filter(|_| view.is_compared()) {
             observed
-                .json
-                .observe(sided, &observed.evidence.table, view, now);
+                .contract
+                .add_body(side, body, Intake { table, view, now });
         }
     }
 

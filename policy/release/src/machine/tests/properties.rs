@@ -373,13 +373,14 @@ proptest! {
         }
         prop_assert_eq!(&after.trips, &before.trips);
         prop_assert_eq!(&after.locked, &before.locked);
-        // Just after a restart only an outage moves traffic.
+        // Just after a restart only an outage moves traffic. A second restart does not prolong that time.
+        let is_second = before.observe_until.is_some() && before.observe_until == after.observe_until;
         let decision = after.decision();
         let fail_back = after.phase.owner() == WriteOwner::None;
         for assessment in [Assessment::Fired(Trigger::Sustained), CLEAR, PASSING, Assessment::Idle] {
             world.event(Event::Judged { assessment, permit: Permit::Granted });
         }
-        prop_assert!(fail_back || world.walk.release.decision() == decision);
+        prop_assert!(fail_back || is_second || world.walk.release.decision() == decision);
     }
 
     #[test]

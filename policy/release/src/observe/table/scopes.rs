@@ -63,8 +63,7 @@ pub(super) fn of_sample<'r>(
         {
             if endpoint.is_write() {
                 // Only a declared refusal has this remark here. As a success, it would look like a form that is shown again.
-                rows.candidate
-                    .retain(|row| Remark::split(&row.route).1 != Some(Remark::Probe));
+                rows.candidate.retain(|row| !is_inert(row));
             }
             add(Scope::Route(endpoint.name().to_owned()), &rows);
             if let Some(pattern) = parameters.pattern(endpoint) {
@@ -85,7 +84,7 @@ pub(super) fn of_sample<'r>(
         }
         // Probes keep no cookies, so they would pass for a crowd.
         for side in Side::BOTH {
-            rows[side].retain(|row| Remark::split(&row.route).1 != Some(Remark::Probe));
+            rows[side].retain(|row| !is_inert(row));
         }
         add(Scope::All, &rows);
     }
@@ -93,7 +92,7 @@ pub(super) fn of_sample<'r>(
 }
 
 /// Each version has its own sample. Cutting both at one fingerprint gives every user the same chance.
-fn by_label(sample: Sides<&[Row]>) -> BTreeMap<&str, Sides<Vec<&Row>>> {
+pub(crate) fn by_label(sample: Sides<&[Row]>) -> BTreeMap<&str, Sides<Vec<&Row>>> {
     let mut labels = BTreeMap::<_, Sides<Vec<_>>>::new();
     for side in Side::BOTH {
         for row in sample[side] {
@@ -112,4 +111,8 @@ fn by_label(sample: Sides<&[Row]>) -> BTreeMap<&str, Sides<Vec<&Row>>> {
         }
     }
     labels
+}
+
+fn is_inert(row: &Row) -> bool {
+    Remark::split(&row.route).1.is_some_and(Remark::is_inert)
 }

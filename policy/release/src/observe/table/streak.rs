@@ -142,9 +142,14 @@ impl Table {
         let all = Sides::of(|side| self.count(side, Answer::is_success).hits as f64);
         let is_new =
             stable.harmed.trials == 0 && streak.requests as f64 * all.stable > NEW * all.candidate;
+        let usual = stable.harmed + (streak.requests, streak.requests).into();
         let least_users = match (has_worked, self.has_crowd()) {
             (false, _) if streak.answer.is_refusal() && (is_usual || is_new) => return false,
             (false, _) if streak.answer.is_refusal() => MANY_USERS,
+            // A scanner without cookies looks like many users, and both builds refuse it.
+            (true, true) if streak.answer.is_refusal() && streak.may_be_chance(usual) => {
+                return false;
+            }
             (_, true) => SEVERAL_USERS,
             (true, false) if streak.may_be_chance(candidate.harmed + stable.harmed) => {
                 SEVERAL_USERS

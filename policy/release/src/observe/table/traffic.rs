@@ -15,7 +15,7 @@ const ENOUGH: u64 = 20;
 pub struct Traffic {
     /// Health checks, monitors and preflights.
     pub probes: u64,
-    /// Calls whose result was in a compressed body.
+    /// Calls whose result was in a body that was not read.
     pub unreadable: u64,
     /// All other requests, which the remaining fields are part of.
     pub real: u64,
@@ -33,7 +33,7 @@ impl Traffic {
             *sum = sum.saturating_add(row.count(is_counted))
         };
         match Remark::split(&row.route).1 {
-            Some(Remark::Probe) => return add(&mut self.probes, |_| true),
+            Some(remark) if remark.is_inert() => return add(&mut self.probes, |_| true),
             Some(Remark::Unreadable) => return add(&mut self.unreadable, |_| true),
             Some(Remark::GraphqlErrors) => add(&mut self.graphql_errors, |_| true),
             _ => add(&mut self.served, Ending::is_success),

@@ -1,4 +1,4 @@
-//! JSON that the filter has to inflate, or cannot read at all.
+//! JSON that the filter has to decode, or cannot read at all.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -6,7 +6,7 @@ use std::path::Path;
 use ombre_plan::json::JsonRules;
 use ombre_tests::binaries;
 use ombre_tests::client::ask;
-use ombre_tests::gzip::gzip;
+use ombre_tests::compression::gzip;
 use ombre_tests::poll::eventually;
 use ombre_tests::previous::gunzip;
 use ombre_tests::release::LONG;
@@ -34,33 +34,6 @@ async fn envelope_with_a_failure_is_rolled_back() -> Result<()> {
     let shop = Shop::start(compressing(SUCCESS)?, compressing(FAILURE)?).await?;
     let _load = shop.users(&call())?;
     shop.releases(2, "GET /balance: `code` reports a failure for")
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn damaged_and_huge_gzip_bodies_pass_unchanged() -> Result<()> {
-    let whole = gzip(SUCCESS.as_bytes())?;
-    let (start, _) = whole.split_at(whole.len() / 2);
-    let bodies = [
-        ("/truncated", start.to_vec()),
-        ("/corrupt", [start, b"\xff\xff\xff\xff", &whole].concat()),
-        ("/thousandfold", gzip(&vec![b' '; 8 << 20])?),
-    ];
-    let build = bodies.iter().fold(Router::new(), |router, (path, body)| {
-        router.route(path, axum::routing::get((GZIP_JSON, body.clone())))
-    });
-    let shop = Shop::start(build.clone(), build).await?;
-    let _load = shop.users(&Ask::get("/truncated"))?;
-    shop.site.prints("release shop --build r2", 0, "")?;
-    shop.site.settle().await?;
-    for (path, body) in &bodies {
-        for user in 0..10 {
-            let request = Ask::get(path).header("x-user-id", user.to_string());
-            let answer = ask(shop.site.traffic, &request).await?;
-            ensure!(answer.body == *body, "{path}");
-        }
-    }
-    let _operator = shop.site.promoter("shop")?;
-    shop.releases(0, "sampled responses was unreadable")
 }
 
 /// A build that loses three keys of one object, which a verdict shows only as hashes.

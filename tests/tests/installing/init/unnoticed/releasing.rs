@@ -10,7 +10,7 @@ use axum::response::{IntoResponse, Response};
 use futures_util::future::try_join_all;
 use ombre_tests::cache::Cache;
 use ombre_tests::client::{Answer, HOST};
-use ombre_tests::gzip::gzip;
+use ombre_tests::compression::gzip;
 use ombre_tests::poll::eventually;
 use ombre_tests::release::LONG;
 use ombre_tests::upstream::Upstream;

@@ -1,10 +1,12 @@
 //! The verdict on a build, for each kind of difference in its responses. Unless a case says otherwise, it has the policy
 //! that `ombre init --canary` writes.
 
+mod access;
 mod candidates;
 mod chains;
 mod commits;
 mod cors;
+mod encodings;
 mod graphql;
 mod grpc;
 mod json;
@@ -12,7 +14,7 @@ mod statuses;
 mod traffic;
 
 use ombre_api::records::HistoryEntry;
-use ombre_tests::gzip::gzip;
+use ombre_tests::compression::{Encoder, brotli, gzip};
 
 use super::super::application::{Application, Call, Received, Response, Visit};
 use super::super::host::EPOCH;
@@ -97,23 +99,24 @@ fn suggested(trace: &Trace) -> &[String] {
 /// A server that prefers Brotli to gzip, and compresses only if the request allows it.
 fn compressed_if_accepted(received: &Received, response: Response) -> Response {
     match received.header("accept-encoding") {
-        Some(accepted) if accepted.contains("br") => with_brotli(response),
+        Some(accepted) if accepted.contains("br") => encoded(("br", brotli), response),
         Some("gzip") => with_gzip(response),
         _ => response,
     }
 }
 
 fn with_gzip(response: Response) -> Response {
+    encoded(("gzip", gzip), response)
+}
+
+fn encoded((name, encode): (&'static str, Encoder), response: Response) -> Response {
     Response {
-        body: gzip(&response.body).unwrap().into(),
-        ..response.header("content-encoding", "gzip")
+        body: encode(&response.body).unwrap().into(),
+        ..response.header("content-encoding", name)
     }
 }
 
-/// Nothing decodes it, so any bytes do.
-fn with_brotli(response: Response) -> Response {
-    Response {
-        body: b"compressed".into(),
-        ..response.header("content-encoding", "br")
-    }
+/// No browser decodes it, so any bytes do.
+fn with_unknown_encoding(response: Response) -> Response {
+    response.header("content-encoding", "lz4")
 }

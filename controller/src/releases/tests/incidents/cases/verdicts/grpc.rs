@@ -43,7 +43,7 @@ fn compressed_statuses_earn_no_step_and_no_bound() {
     let kind = "application/grpc-web+proto";
     let trailers = || Response::with_body(kind, b"\x81\0\0\0\x02\x1f\x8b");
     let scenario = changing(kind, [trailers(), trailers()]);
-    let reason = "were compressed or over 4 MiB, so its error ratio is unknown";
+    let reason = "were in bodies that it could not read, so its error ratio is unknown";
     let trace = ends(&scenario, &[REFUSED], reason);
     assert_printed(&trace, "withdrawn from 10%");
 }

@@ -102,12 +102,86 @@ fn invalid_json_stops_a_build_only_if_stable_has_none() {
 }
 
 #[test]
-fn empty_list_warns_unless_the_policy_is_strict() {
-    let bodies = [r#"{"alerts":[1]}"#, r#"{"alerts":[]}"#];
-    let warning = "Warning: GET /balance: `alerts` is empty for ";
-    ends(&changing(bodies.map(json_text)), &[PROMOTED], warning);
-    let strict = changing(bodies.map(json_text)).with("degrade: { json: strict }");
-    ends(&strict, &[REFUSED], "`alerts` is empty");
+fn empty_list_is_withdrawn_until_it_is_declared() {
+    let emptied = || changing([r#"{"alerts":[1]}"#, r#"{"alerts":[]}"#].map(json_text));
+    let withdrawal = "inconclusive after 5m: GET /balance: `alerts` is empty for ";
+    let trace = ends(
+        &emptied().then_declared("r3"),
+        &[REFUSED, PROMOTED],
+        withdrawal,
+    );
+    assert_eq!(suggested(&trace), ["empty GET /balance alerts"]);
+    let strict = emptied().with("degrade: { json: strict }");
+    ends(&strict, &[REFUSED], "build r2 rolled back from 10%");
+}
+
+#[test]
+fn lost_body_is_a_lost_field_unless_the_client_needs_none() {
+    let responses = || [json_text(r#"{"token":"x"}"#), Response::status(204)];
+    let lost = |call| release_of(Application::changing(call, responses()));
+    let refusal = "POST /login: the JSON body is missing for ";
+    ends(
+        &lost(Call::post("/login")).then_declared("r3"),
+        &[REFUSED, PROMOTED],
+        refusal,
+    );
+    for method in ["DELETE", "PUT", "PATCH"] {
+        ends(
+            &lost(Call::new(method, "/items/7")),
+            &[PROMOTED],
+            "answered 204 instead of a body",
+        );
+    }
+}
+
+#[test]
+fn each_of_four_callers_is_compared_with_itself() {
+    for (key, code, words) in [
+        ("sum", REFUSED, "`total` is missing"),
+        ("total", PROMOTED, "was compared"),
+    ] {
+        let responses = ["total", key].map(|it| Response::json(&order(it)));
+        let mut scenario = changing(responses);
+        scenario.services[0].traffic.users = 4;
+        ends(&scenario, &[code], words);
+    }
+}
+
+#[test]
+fn json_is_compared_by_default() {
+    let renamed = || changing(["total", "sum"].map(|it| Response::json(&order(it))));
+    ends(
+        &renamed().with("degrade: { json: null }"),
+        &[REFUSED],
+        "`total` is missing",
+    );
+    ends(
+        &renamed().with("degrade: { json: false }"),
+        &[PROMOTED],
+        "It failed 0 of",
+    );
+}
+
+#[test]
+fn new_endpoint_does_not_shorten_the_search_for_a_rare_lost_field() {
+    let call = |visit: Visit| match visit.number % 100 {
+        0 => Call::get("/invoice"),
+        1..30 => Call::get("/offers"),
+        _ => Call::get("/balance"),
+    };
+    let application = Application::new(call, |received| {
+        match (received.path(), received.is_new()) {
+            ("/offers", false) => Response::status(404),
+            ("/invoice", true) => Response::json(&order("sum")),
+            _ => Response::json(&order("total")),
+        }
+    });
+    let trace = ends(
+        &release_of(application),
+        &[REFUSED],
+        "GET /invoice: `total` is missing",
+    );
+    assert!(!printed(&trace).contains("fixes a fault"));
 }
 
 /// Its responses are a hundred times smaller at first, on the canary and again at home.
@@ -155,7 +229,7 @@ fn size_still_counts_at_an_endpoint_whose_json_is_unread() {
         let count = if received.build == "r1" { 100 } else { 0 };
         let response = Response::json(&json!({ "alerts": vec!["disk full"; count] }));
         match received.path() {
-            "/alerts" => response.header("content-encoding", "br"),
+            "/alerts" => with_unknown_encoding(response),
             _ => Response::json(&order("total")),
         }
     });
@@ -190,14 +264,18 @@ fn error_rule_matches_behind_compression() {
 }
 
 #[test]
-fn comparison_leaves_brotli_unread_and_says_so() {
-    let remark = "compressed with something other than gzip";
-    ends(&balance_for_browsers(), &[PROMOTED], remark);
+fn comparison_reads_brotli() {
+    ends(
+        &balance_for_browsers(),
+        &[REFUSED],
+        "`code` reports a failure",
+    );
 }
 
 #[test]
 fn error_rule_counts_the_bodies_that_stay_compressed() {
-    let responses = ["r1", "r2"].map(|build| with_brotli(Response::json(&envelope(build))));
-    let remark = "sampled requests were compressed";
+    let responses =
+        ["r1", "r2"].map(|build| with_unknown_encoding(Response::json(&envelope(build))));
+    let remark = "sampled requests were in bodies that it could not read";
     ends(&changing(responses).with(ERROR_RULE), &[PROMOTED], remark);
 }

@@ -1,4 +1,4 @@
-//! Finds the fields of one endpoint that the candidate's users lack, and the envelopes that report failures to them.
+//! Finds the fields and properties of one endpoint that the candidate's users lack, and the envelopes that report failures to them.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -6,9 +6,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use ombre_plan::json::{Kind, Step};
 
 use super::census::{Census, Gap};
+use super::endpoints::{Place, Reach};
 use super::outline::{Node, Outline, PathId, Presence, Symptom};
-use super::responses::{Responses, Tested};
-use crate::duration::Millis;
+use super::properties::{Aspect, Form};
+use super::responses::{Responses, Telling, Tested};
+use crate::checks::FEWEST_USERS;
+use crate::duration::Moment;
 use crate::finding::Count;
 use crate::tick::Sides;
 
@@ -19,6 +22,8 @@ const MAX_ENVELOPES: usize = 4;
 /// An optional field that has only become five times rarer stays away from this many of its expected users in one
 /// release of 300.
 const OPTIONAL_USERS: f64 = 29.0;
+/// The same for the users who have lost it with their move. That takes about a dozen responses before it and after.
+const OPTIONAL_NATS: f64 = 15.0;
 /// A list that is empty for some users anyway needs this many. Shorter lists rarely become empty ones.
 const EMPTY_LIST_USERS: u64 = 16;
 /// The stable build always has a field if at most this fraction of its users has lacked it, as in a blip.
@@ -28,6 +33,9 @@ const BLIP_IN_CENSUS: f64 = 6.0 * BLIP;
 /// Small numbers are failures only if the stable build gives them to less than this fraction of its users. In other APIs,
 /// 1 is the success and 0 the failure.
 const RARE_CODES: f64 = 0.25;
+/// An endpoint is open if the candidate refuses at most this fraction of the users that the stable build does. One of
+/// several checks may be left, such as that of a token's signature.
+const REMAINING_REFUSALS: f64 = 0.2;
 /// From this number on, the lost keys of an object may be the entries of a map.
 const MANY_SIBLINGS: usize = 3;
 
@@ -41,7 +49,7 @@ pub(super) struct Suspects {
     pub(super) work: usize,
 }
 
-/// A field that several users of the candidate have not got as the stable build gives it.
+/// A field or a property that users of the candidate have not got as the stable build gives it.
 #[derive(Debug, Clone)]
 pub(super) struct Suspect {
     anchor: Option<Anchor>,
@@ -51,8 +59,12 @@ pub(super) struct Suspect {
     /// The affected ones among the users whose responses tell.
     pub(super) users: Sides<Count>,
     pub(super) nats: f64,
-    pub(super) lasted: Millis,
+    /// The evidence of the users who have lost it with their move.
+    pub(super) mover_nats: f64,
+    /// When its first and its last affected user came.
+    pub(super) span: (Moment, Moment),
     pub(super) is_novel: bool,
+    pub(super) is_of_few_callers: bool,
     pub(super) may_be_named: bool,
 }
 
@@ -76,15 +88,31 @@ struct Search<'r> {
 }
 
 impl Suspects {
-    pub(super) fn among(responses: &Responses) -> Self {
+    pub(super) fn among(place: &Place, responses: &Responses) -> Self {
         let mut search = Search {
             responses,
             envelopes: Vec::new(),
             suspects: Self::default(),
         };
-        search.test_envelopes();
-        search.test_fields();
+        if place.aspect == Aspect::Json {
+            search.test_envelopes();
+            search.test_fields();
+        }
+        for symptom in place.aspect.symptoms() {
+            search.test_property(place, *symptom);
+        }
         search.suspects
+    }
+
+    /// Dates each suspect back to the same one in the comparison `before`. A busy endpoint keeps only seconds.
+    pub(super) fn following(mut self, before: &Self) -> Self {
+        for own in &mut self.found {
+            let is_same = |it: &&Suspect| (it.anchor, it.symptom) == (own.anchor, own.symptom);
+            if let Some(earlier) = before.found.iter().find(is_same) {
+                own.span.0 = own.span.0.min(earlier.span.0);
+            }
+        }
+        self
     }
 
     /// Beside a key that all users got, rare ones may just not have come up yet. For any other, the keys that have
@@ -110,6 +138,45 @@ impl Suspects {
 }
 
 impl<'r> Search<'r> {
+    fn test_property(&mut self, place: &Place, symptom: Symptom) {
+        let responses = self.responses;
+        self.suspects.work += responses.outlines().count();
+        if responses
+            .outlines()
+            .all(|(it, _)| it.form != Form::Lacking(symptom))
+        {
+            return;
+        }
+        let telling = match place.aspect {
+            Aspect::Json => Telling::First,
+            _ => Telling::Any,
+        };
+        let test = |is_affected: &dyn Fn(Form) -> Option<bool>| {
+            responses.test(telling, |it| Sides::of(|_| is_affected(it.form)))
+        };
+        let tested = test(&|it| it.has(symptom));
+        let Sides { candidate, stable } = tested.users;
+        let is_usual = stable.ratio() <= BLIP;
+        let is_lost = match place.aspect {
+            Aspect::Json | Aspect::Encoding => {
+                is_usual || tested.is_total() && rules_out_rarity(tested.users)
+            }
+            // Old streams stay on the stable build, so its users are no fair sample of the handshakes.
+            Aspect::Stream => tested.is_total() && (is_usual || tested.movers.0 >= FEWEST_USERS),
+            Aspect::Access => {
+                let is_other = |it| Some(it != Form::Sound && it != Form::Lacking(symptom));
+                is_opened(tested.users, test(&is_other).users, place.reach)
+            }
+        };
+        self.suspects.work += 2 * responses.visits();
+        self.suspects.tests += usize::from(candidate.hits + stable.hits > 0);
+        if is_lost && tested.is_suspect() {
+            self.suspects
+                .found
+                .push(Suspect::of_whole(symptom, &tested));
+        }
+    }
+
     fn test_envelopes(&mut self) {
         for (usual, outline) in self.results(Kind::Success) {
             let mut tested = self.test_alike(|it| it.reports_failure(usual.path));
@@ -201,7 +268,7 @@ impl<'r> Search<'r> {
             _ => None,
         });
         let symptom = most_common(symptoms)?;
-        let tested = responses.test(|it| {
+        let tested = responses.test(Telling::First, |it| {
             let (candidate, stable) = match presence(it) {
                 Presence::Present => (Some(false), Some(false)),
                 Presence::Absent(symptom) => (Some(counts(symptom)), Some(true)),
@@ -212,14 +279,20 @@ impl<'r> Search<'r> {
         self.suspects.work += 2 * responses.visits();
         // A field is lost if the stable build always has it, or the candidate never has. Any other is optional.
         let is_usual = tested.users.stable.ratio() <= BLIP && !gap.is_partial;
-        let is_lost = is_usual || gap.has_vanished() && rules_out_rarity(tested.users, gap.node);
+        let is_missed = match gap.node.field.step {
+            Step::Element => tested.users.candidate.hits >= EMPTY_LIST_USERS,
+            _ => rules_out_rarity(tested.users),
+        };
+        // Callers may each use other fields, and each has its own.
+        let is_lost =
+            is_usual || gap.has_vanished() && (is_missed || tested.movers.1 >= OPTIONAL_NATS);
         (is_lost && tested.is_suspect())
             .then(|| Suspect::new(gap.node, gap.outline, symptom, &tested))
     }
 
     fn test_alike(&mut self, is_affected: impl Fn(&Outline) -> Option<bool>) -> Tested {
         self.suspects.work += self.responses.visits();
-        self.responses.test(|it| {
+        self.responses.test(Telling::First, |it| {
             let answer = is_affected(it);
             Sides::of(|_| answer)
         })
@@ -247,11 +320,20 @@ fn most_common(symptoms: impl Iterator<Item = (Symptom, u32)>) -> Option<Symptom
 }
 
 /// Whether so many users have lacked an optional field that it has not just become rarer.
-fn rules_out_rarity(Sides { candidate, stable }: Sides<Count>, usual: &Node) -> bool {
-    match usual.field.step {
-        Step::Element => candidate.hits >= EMPTY_LIST_USERS,
-        _ => candidate.hits as f64 * (1.0 - stable.ratio()) >= OPTIONAL_USERS,
-    }
+fn rules_out_rarity(Sides { candidate, stable }: Sides<Count>) -> bool {
+    candidate.hits as f64 * (1.0 - stable.ratio()) >= OPTIONAL_USERS
+}
+
+/// Whether the new build serves the users that the old one refuses, and does not just turn them away `otherwise`. The
+/// sides are [swapped](Aspect::Access). Several endpoints together differ in their mix, so there no refusal may be left.
+fn is_opened(refused: Sides<Count>, otherwise: Sides<Count>, reach: Reach) -> bool {
+    let (old, new) = (refused.candidate.ratio(), refused.stable.ratio());
+    let remaining = if reach == Reach::Endpoint {
+        REMAINING_REFUSALS
+    } else {
+        0.0
+    };
+    new <= remaining * old && otherwise.stable.ratio() < otherwise.candidate.ratio() + old / 2.0
 }
 
 fn anchor(node: &Node, outline: &Outline) -> Option<Anchor> {
@@ -271,12 +353,35 @@ impl Suspect {
         Self {
             anchor: anchor(subject, outline),
             is_content: matches!(subject.field.step, Step::Element | Step::Entry),
+            may_be_named: false,
+            ..Self::of_whole(symptom, tested)
+        }
+    }
+
+    fn of_whole(symptom: Symptom, tested: &Tested) -> Self {
+        Self {
+            anchor: None,
+            is_content: false,
             symptom,
             users: tested.users,
             nats: tested.nats,
-            lasted: tested.lasted(),
+            mover_nats: tested.movers.1,
+            span: tested.span(),
             is_novel: tested.is_novel(),
-            may_be_named: false,
+            is_of_few_callers: tested.is_of_few_callers(),
+            may_be_named: true,
+        }
+    }
+
+    /// The affected users of the builds as they really are.
+    pub(super) const fn affected(&self) -> Sides<Count> {
+        let Sides { candidate, stable } = self.users;
+        match self.symptom {
+            Symptom::Opened(_) => Sides {
+                candidate: stable,
+                stable: candidate,
+            },
+            _ => self.users,
         }
     }
 

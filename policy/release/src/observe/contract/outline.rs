@@ -3,6 +3,9 @@
 use std::hash::{DefaultHasher, Hash, Hasher};
 
 use ombre_plan::json::{Field, Kind, Step, Structure};
+use ombre_plan::outcomes::EmptyFields;
+
+use super::properties::Form;
 
 /// A hash of the steps that lead to a field.
 pub(super) type PathId = u32;
@@ -10,6 +13,7 @@ pub(super) type PathId = u32;
 /// The fields of a response.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Outline {
+    pub(super) form: Form,
     /// Tells most outlines apart without a look at their nodes.
     digest: u32,
     /// Sorted by their paths.
@@ -22,6 +26,8 @@ pub(super) struct Node {
     pub(super) parent: PathId,
     pub(super) field: Field,
     pub(super) children: u8,
+    /// Whether a declaration lets it be null or empty.
+    may_be_blank: bool,
 }
 
 /// Whether a response has a field with a certain type.
@@ -35,7 +41,7 @@ pub(super) enum Presence {
     Unknown,
 }
 
-/// What has become of a field.
+/// What has become of a field, or of a response as a whole.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Symptom {
     Missing,
@@ -50,16 +56,40 @@ pub(super) enum Symptom {
     Null,
     /// The list or the object around it has no content.
     EmptyContainer,
+    /// It has no body, or one of another type.
+    NoJson,
+    /// It does not match its `Content-Encoding`.
+    Corrupt,
+    UnknownEncoding,
+    /// It serves a request that the stable build refuses with this status.
+    Opened(u16),
+    /// It refuses a WebSocket or an event stream.
+    NoStream,
 }
 
 impl Outline {
-    pub(super) fn of(structure: &Structure) -> Self {
+    /// That of a response whose fields are not compared.
+    pub(super) const fn whole(form: Form) -> Self {
+        Self {
+            form,
+            digest: 0,
+            nodes: Vec::new(),
+        }
+    }
+
+    pub(super) fn of(structure: &Structure, empty: &[EmptyFields]) -> Self {
         let mut nodes = Vec::<Node>::with_capacity(structure.fields().len());
         for field in structure.fields() {
-            let parent = nodes.get_mut(usize::from(field.parent)).map_or(0, |it| {
+            let parent = nodes.get_mut(usize::from(field.parent)).map(|it| {
                 it.children = it.children.saturating_add(1);
-                it.path
+                (it.path, it.may_be_blank)
             });
+            let (parent, is_within_blank) = parent.unwrap_or_default();
+            let may_be_blank = empty.contains(&EmptyFields::All)
+                || match field.step {
+                    Step::Key(key) => empty.contains(&EmptyFields::Key(key)),
+                    _ => is_within_blank,
+                };
             let mut hasher = DefaultHasher::new();
             (parent, field.step).hash(&mut hasher);
             nodes.push(Node {
@@ -68,11 +98,21 @@ impl Outline {
                 // The position depends on the order of the keys.
                 field: field.without_position(),
                 children: 0,
+                may_be_blank,
             });
         }
         nodes.sort_unstable_by_key(|it| it.path);
         let digest = nodes.iter().map(Node::digest).fold(0, u32::wrapping_add);
-        Self { digest, nodes }
+        let form = if structure.is_json() {
+            Form::Sound
+        } else {
+            Form::Invalid
+        };
+        Self {
+            form,
+            digest,
+            nodes,
+        }
     }
 
     pub(super) fn nodes(&self) -> &[Node] {
@@ -89,7 +129,7 @@ impl Outline {
         match self.node(usual.path) {
             Some(own) if own.field.everywhere.has(kind) => Presence::Present,
             Some(own) if own.field.anywhere.has(kind) => Presence::Partial,
-            Some(own) => Presence::Absent(own.instead_of(kind)),
+            Some(own) => own.absence(own.instead_of(kind)),
             None => self
                 .node(usual.parent)
                 .map_or(Presence::Unknown, |it| it.without(usual.field.step)),
@@ -151,7 +191,14 @@ impl Node {
             Step::Key(_) if !is_empty || self.field.step == Step::Body => {
                 Presence::Absent(Symptom::Missing)
             }
-            _ => Presence::Absent(Symptom::EmptyContainer),
+            _ => self.absence(Symptom::EmptyContainer),
+        }
+    }
+
+    const fn absence(&self, symptom: Symptom) -> Presence {
+        match self.may_be_blank && symptom.is_blank() {
+            true => Presence::Unknown,
+            false => Presence::Absent(symptom),
         }
     }
 

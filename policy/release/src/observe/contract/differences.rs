@@ -4,8 +4,9 @@
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
-use super::endpoints::{Endpoints, Place};
+use super::endpoints::{Endpoints, Place, Reach};
 use super::outline::Symptom;
+use super::properties::Aspect;
 use super::suspects::Suspect;
 use crate::checks::{FEWEST_USERS, ONE_CELL};
 use crate::table::Table;
@@ -14,13 +15,15 @@ use crate::table::Table;
 const MAX_DIFFERENCES: usize = 256;
 /// The evidence, in nats, from which a step waits for more users. A verdict names what has this much too.
 const DOUBTED: f64 = 5.0;
+/// Fewer refused users may be a few clients with an expired token.
+const FEWEST_REFUSED: u64 = 8;
 
 /// A suspect that chance hardly explains.
 #[derive(Debug, Clone)]
 pub(super) struct Difference {
     /// As it may be shown.
     pub(super) endpoint: String,
-    pub(super) is_parent: bool,
+    pub(super) reach: Reach,
     pub(super) suspect: Suspect,
     pub(super) is_proven: bool,
 }
@@ -34,7 +37,7 @@ struct Found<'e> {
 }
 
 /// Proven failures first, and then the strongest evidence. All fields share one rate of false alarms, and one that no
-/// user has lacked can raise none. Only rows raise doubts, because the other names are many, or mix endpoints.
+/// user has lacked can raise none.
 pub(super) fn weigh(
     endpoints: &Endpoints,
     table: &Table,
@@ -55,8 +58,7 @@ pub(super) fn weigh(
             place,
             is_row: compared.is_row,
             suspect,
-            is_proven: suspect.nats > ONE_CELL + shared
-                && suspect.users.candidate.hits >= FEWEST_USERS,
+            is_proven: is_proven(suspect, place, ONE_CELL + shared),
         })
     });
     let mut found = Vec::from_iter(all.filter(|it| is_counted(it.suspect)));
@@ -66,16 +68,25 @@ pub(super) fn weigh(
     // A release ends at its first proven difference, when others have met only a few users.
     let has_proven = found.iter().any(|it| it.is_proven);
     let doubted = DOUBTED + if has_proven { -2.0 } else { of_rows };
-    found
-        .retain(|it| it.is_proven || it.is_row && it.suspect.is_novel && it.suspect.nats > doubted);
+    found.retain(|it| it.is_proven || it.may_be_doubt() && it.suspect.nats > doubted);
     found.sort_by_key(Found::rank);
     found.truncate(MAX_DIFFERENCES);
     Vec::from_iter(found.into_iter().map(|it| Difference {
         endpoint: table.shown(&it.place.name),
-        is_parent: it.place.is_parent,
+        reach: it.place.reach,
         suspect: it.suspect.clone(),
         is_proven: it.is_proven,
     }))
+}
+
+/// A caller may well have its token renewed as it moves, and call other endpoints of a wide place afterwards.
+fn is_proven(suspect: &Suspect, place: &Place, nats: f64) -> bool {
+    let has_users = |fewest| suspect.nats > nats && suspect.users.candidate.hits >= fewest;
+    match (place.aspect, place.reach) {
+        (Aspect::Access, _) => has_users(FEWEST_REFUSED),
+        (Aspect::Json, Reach::Parent) => has_users(FEWEST_USERS),
+        _ => has_users(FEWEST_USERS) || suspect.mover_nats > nats,
+    }
 }
 
 /// A proven difference at a wide name gives way to a part that has most of its users, and otherwise replaces its parts.
@@ -109,8 +120,17 @@ impl Found<'_> {
         Reverse((
             is_failure,
             self.is_proven,
-            (self.suspect.nats * 1000.0) as i64,
+            (self.suspect.nats.max(self.suspect.mover_nats) * 1000.0) as i64,
         ))
+    }
+
+    /// Only rows raise doubts, because the other names are many, or mix endpoints. The few refusals of a quiet service
+    /// have to be taken together, though.
+    const fn may_be_doubt(&self) -> bool {
+        match self.place.aspect {
+            Aspect::Access => self.users() >= FEWEST_REFUSED && self.suspect.users.stable.hits == 0,
+            _ => self.is_row && self.suspect.is_novel,
+        }
     }
 
     const fn users(&self) -> u64 {
@@ -119,12 +139,20 @@ impl Found<'_> {
 
     /// Of two equal names, the parent is the wider one.
     fn is_part_of(&self, wide: &Self) -> bool {
-        let [own, other] = [self, wide].map(|it| it.place.name.split('/'));
+        let [own, other] = [self.place, wide.place];
+        let [words, patterns] = [own, other].map(|it| it.name.split('/'));
+        let is_within = match other.name.strip_suffix("**") {
+            Some(prefix) => own.name.starts_with(prefix),
+            None if own.reach == Reach::Section => false,
+            None => {
+                words.clone().count() == patterns.clone().count()
+                    && words
+                        .zip(patterns)
+                        .all(|(word, pattern)| pattern == word || pattern == "*")
+            }
+        };
         (self.suspect.key(), self.suspect.symptom) == (wide.suspect.key(), wide.suspect.symptom)
-            && (self.place.name != wide.place.name || !self.place.is_parent && wide.place.is_parent)
-            && own.clone().count() == other.clone().count()
-            && own
-                .zip(other)
-                .all(|(own, other)| own == other || other == "*")
+            && (own.name != other.name || own.reach < other.reach)
+            && is_within
     }
 }

@@ -1,4 +1,4 @@
-//! A difference in JSON, as a verdict names it.
+//! A difference in the contract, as a verdict names it.
 
 use ombre_plan::json::Kind;
 
@@ -7,10 +7,10 @@ use super::suspects::Suspect;
 use crate::finding::Count;
 use crate::tick::Sides;
 
-/// How the JSON of the candidate differs at one endpoint.
+/// How the responses of the candidate differ at one endpoint.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
-pub struct JsonChange {
+pub struct ContractChange {
     /// Its name.
     pub endpoint: String,
     /// A clause such as "`total` is missing".
@@ -19,7 +19,7 @@ pub struct JsonChange {
     pub users: Sides<Count>,
 }
 
-impl JsonChange {
+impl ContractChange {
     /// `name` is that of its last key.
     pub(super) fn new(endpoint: &str, suspect: &Suspect, name: Option<&str>) -> Self {
         let field = name.map_or_else(|| "the body".to_owned(), |name| format!("`{name}`"));
@@ -28,6 +28,10 @@ impl JsonChange {
             false => field.clone(),
         };
         let description = match suspect.symptom {
+            // A hash tells a reader nothing, and their declaration needs none.
+            _ if suspect.is_blank() && !suspect.may_be_named => {
+                "several fields are null or empty".to_owned()
+            }
             Symptom::Missing => format!("{field} is missing"),
             Symptom::Null => format!("{subject} is null or empty"),
             Symptom::EmptyContainer if name.is_none() && !suspect.is_content => {
@@ -39,19 +43,20 @@ impl JsonChange {
             }
             Symptom::Failure => format!("{field} reports a failure"),
             Symptom::Invalid => format!("{field} is not valid JSON"),
+            Symptom::NoJson => "the JSON body is missing".to_owned(),
+            Symptom::Corrupt => "the body does not match its Content-Encoding".to_owned(),
+            Symptom::UnknownEncoding => {
+                "the body has a Content-Encoding that browsers do not decode".to_owned()
+            }
+            Symptom::Opened(status) => {
+                format!("the access check is gone: the answer was {status}")
+            }
+            Symptom::NoStream => "the stream was refused".to_owned(),
         };
         Self {
             endpoint: endpoint.to_owned(),
             description,
-            users: suspect.users,
-        }
-    }
-
-    pub(super) fn of_unnamed_blanks(endpoint: &str, suspect: &Suspect) -> Self {
-        Self {
-            endpoint: endpoint.to_owned(),
-            description: "several fields are null or empty".to_owned(),
-            users: suspect.users,
+            users: suspect.affected(),
         }
     }
 

@@ -3,16 +3,15 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use ombre_plan::json::Structure;
 use ombre_plan::outcomes::Endpoint;
-use ombre_plan::share::Share;
 
-use super::responses::Responses;
+use super::properties::{Aspect, Form};
+use super::responses::{Response, Responses};
 use super::suspects::Suspects;
-use crate::duration::Moment;
 use crate::table::Table;
 use crate::tick::{Side, Sides};
 
+/// Of each aspect.
 const MAX_PLACES: usize = 1024;
 /// Bounds the memory of one release to about 20 MiB.
 const MAX_STORED_FIELDS: usize = 1 << 20;
@@ -22,6 +21,8 @@ const WORK_PER_TICK: usize = 200_000;
 #[derive(Debug, Clone, Default)]
 pub(super) struct Endpoints {
     all: BTreeMap<Place, Compared>,
+    /// How many of these each aspect has.
+    sizes: BTreeMap<Aspect, usize>,
     /// Those at which the stable build has given valid JSON.
     pub(super) read: BTreeSet<String>,
     /// Those with responses that have not been compared, the longest waiting first.
@@ -33,12 +34,23 @@ pub(super) struct Endpoints {
 /// Responses that are compared with each other.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Place {
+    pub(super) aspect: Aspect,
     pub(super) name: String,
+    pub(super) reach: Reach,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Reach {
+    /// One endpoint, or the row of its pattern.
+    Endpoint,
     /// `/orders/search` must not make the fields of the real `/orders/*` look optional.
-    pub(super) is_parent: bool,
+    Parent,
+    /// Everything below a path. It reveals a fault that is spread over many rare endpoints.
+    Section,
 }
 
 /// The names under which one response is compared.
+#[derive(Clone)]
 pub(super) struct Names<'n> {
     own: &'n str,
     /// That of its row in the table, which may be a pattern.
@@ -59,16 +71,6 @@ pub(super) struct Compared {
     is_queued: bool,
 }
 
-/// A user's response.
-#[derive(Clone, Copy)]
-pub(super) struct Response<'r> {
-    pub(super) side: Side,
-    pub(super) user: u32,
-    pub(super) structure: &'r Structure,
-    pub(super) share: Share,
-    pub(super) at: Moment,
-}
-
 impl<'n> Names<'n> {
     pub(super) fn of(endpoint: Endpoint<'n>, table: &Table) -> Self {
         Self {
@@ -77,6 +79,15 @@ impl<'n> Names<'n> {
             parent: table.parent_of(endpoint),
         }
     }
+
+    pub(super) const fn own(&self) -> &'n str {
+        self.own
+    }
+
+    /// The one that stands for most endpoints.
+    pub(super) fn widest(&self) -> &str {
+        self.parent.as_ref().unwrap_or(&self.row)
+    }
 }
 
 impl Compared {
@@ -84,26 +95,85 @@ impl Compared {
     /// gets no more responses would keep the difference of a cold start forever.
     pub(super) fn is_current(&self, place: &Place, table: &Table) -> bool {
         let names = Endpoint::parse(&self.latest).map(|it| Names::of(it, table));
-        names.is_some_and(|it| match place.is_parent {
-            true => it.parent.as_ref() == Some(&place.name),
-            false => it.own == place.name || it.row == place.name,
+        names.is_some_and(|it| match place.reach {
+            Reach::Endpoint => it.own == place.name || it.row == place.name,
+            Reach::Parent => it.parent.as_ref() == Some(&place.name),
+            Reach::Section => true,
         })
     }
 }
 
 impl Endpoints {
-    pub(super) fn add(&mut self, Names { own, row, parent }: Names<'_>, response: Response<'_>) {
-        let place = |name, is_parent| Place { name, is_parent };
+    pub(super) fn add(&mut self, aspect: Aspect, names: Names<'_>, response: Response<'_>) {
+        let Names { own, row, parent } = names;
+        let place = |name, reach| Place {
+            aspect,
+            name,
+            reach,
+        };
         let is_row = own == row;
-        let kept = self.add_at(place(own.to_owned(), false), own, is_row, response);
+        let kept = self.add_at(
+            place(own.to_owned(), Reach::Endpoint),
+            own,
+            is_row,
+            response,
+        );
         if !is_row {
-            self.add_at(place(row, false), own, true, response);
+            self.add_at(place(row, Reach::Endpoint), own, true, response);
         }
         // A new endpoint has other fields than its siblings, so each counts there only once.
-        let is_added = kept.stable == 0 && kept.candidate > 1;
+        let is_added = aspect == Aspect::Json && kept.stable == 0 && kept.candidate > 1;
         if let Some(parent) = parent.filter(|_| !is_added) {
-            self.add_at(place(parent, true), own, false, response);
+            self.add_at(place(parent, Reach::Parent), own, false, response);
         }
+    }
+
+    /// Adds a response to the sections of its endpoint, up to all requests with its method.
+    pub(super) fn add_to_sections(
+        &mut self,
+        aspect: Aspect,
+        endpoint: Endpoint<'_>,
+        response: Response<'_>,
+    ) {
+        let (method, _) = endpoint.name().split_once(' ').unwrap_or_default();
+        for name in endpoint.sections().take(1).chain([format!("{method} /**")]) {
+            let place = Place {
+                aspect,
+                name,
+                reach: Reach::Section,
+            };
+            self.add_at(place, endpoint.name(), false, response);
+        }
+    }
+
+    /// Whether it compares this aspect of an endpoint.
+    pub(super) fn has(&self, aspect: Aspect, endpoint: Endpoint<'_>) -> bool {
+        self.all.contains_key(&Place {
+            aspect,
+            name: endpoint.name().to_owned(),
+            reach: Reach::Endpoint,
+        })
+    }
+
+    /// Notes that an endpoint has a body that was not read, so that it does not pass for compared.
+    pub(super) fn note_unread(&mut self, Names { row, .. }: Names<'_>) {
+        self.entry(&Place {
+            aspect: Aspect::Json,
+            name: row,
+            reach: Reach::Endpoint,
+        });
+    }
+
+    fn entry(&mut self, place: &Place) -> &mut Compared {
+        if !self.all.contains_key(place) {
+            let size = self.sizes.entry(place.aspect).or_default();
+            *size += 1;
+            if *size > MAX_PLACES {
+                *size -= MAX_PLACES / 4;
+                self.evict(place.aspect);
+            }
+        }
+        self.all.entry(place.clone()).or_default()
     }
 
     /// Returns how many responses the place has kept so far.
@@ -114,31 +184,22 @@ impl Endpoints {
         is_row: bool,
         response: Response<'_>,
     ) -> Sides<u64> {
-        let Response {
-            side,
-            user,
-            structure,
-            share,
-            at,
-        } = response;
-        if self.all.len() >= MAX_PLACES && !self.all.contains_key(&place) {
-            self.evict();
-        }
-        if side == Side::Stable && structure.is_json() && is_row && !self.read.contains(&place.name)
-        {
+        let side = response.side;
+        let is_json = place.aspect == Aspect::Json && response.outline.form == Form::Sound;
+        if side == Side::Stable && is_json && is_row && !self.read.contains(&place.name) {
             self.read.insert(place.name.clone());
         }
-        let compared = self.all.entry(place.clone()).or_default();
+        let compared = self.entry(&place);
         compared.is_row = is_row;
         own.clone_into(&mut compared.latest);
-        if compared.responses.add(side, user, structure, share, at) {
-            compared.kept[side] += 1;
-            // It takes two users of the candidate to make a suspect.
-            if compared.kept.candidate > 1 && !std::mem::replace(&mut compared.is_queued, true) {
-                self.queue.push_back(place);
-            }
+        let is_kept = compared.responses.add(response);
+        compared.kept[side] += u64::from(is_kept);
+        let kept = compared.kept;
+        // It takes two responses of the candidate to make a suspect.
+        if is_kept && kept.candidate > 1 && !std::mem::replace(&mut compared.is_queued, true) {
+            self.queue.push_back(place);
         }
-        compared.kept
+        kept
     }
 
     /// Compares as many endpoints as the work of one tick allows, and returns that work.
@@ -150,7 +211,8 @@ impl Endpoints {
             && let Some(place) = self.queue.pop_front()
         {
             if let Some(endpoint) = self.all.get_mut(&place) {
-                endpoint.suspects = Suspects::among(&endpoint.responses);
+                let found = Suspects::among(&place, &endpoint.responses);
+                endpoint.suspects = found.following(&endpoint.suspects);
                 endpoint.is_queued = false;
                 self.debt += endpoint.suspects.work;
             }
@@ -164,23 +226,24 @@ impl Endpoints {
 
     /// The candidate's responses at a row or a parent. `None` if neither build's have been read there.
     pub(super) fn responses_at(&self, name: &str) -> Option<u64> {
-        let places = [false, true].map(|is_parent| Place {
+        let places = [Reach::Endpoint, Reach::Parent].map(|reach| Place {
+            aspect: Aspect::Json,
             name: name.to_owned(),
-            is_parent,
+            reach,
         });
         let known = places.iter().filter_map(|it| self.all.get(it));
         known.map(|it| it.kept.candidate).max()
     }
 
     /// Drops the quarter with the fewest responses. Most of those are slugs, whose parent has the responses too.
-    fn evict(&mut self) {
-        let all = self.all.iter();
+    fn evict(&mut self, aspect: Aspect) {
+        let all = self.all.iter().filter(|(place, _)| place.aspect == aspect);
         let mut ranked =
             Vec::from_iter(all.map(|(place, it)| (it.responses.visits(), place.clone())));
         ranked.sort_unstable();
         for (_, place) in ranked.iter().take(MAX_PLACES / 4) {
             self.all.remove(place);
-            if !place.is_parent {
+            if (place.aspect, place.reach) == (Aspect::Json, Reach::Endpoint) {
                 self.read.remove(&place.name);
             }
         }
@@ -205,18 +268,20 @@ mod tests {
     use std::sync::Arc;
 
     use ombre_plan::json::StructureReader;
+    use ombre_plan::share::Share;
     #[cfg(target_arch = "wasm32")]
     use wasm_bindgen_test::wasm_bindgen_test as test;
 
     use super::*;
-    use crate::duration::Millis;
+    use crate::duration::{Millis, Moment};
+    use crate::observe::contract::outline::Outline;
 
-    fn structure(keys: impl Iterator<Item = u32>) -> Structure {
+    fn outline(keys: impl Iterator<Item = u32>) -> Outline {
         let letters = |key: u32| [1, 26, 676].map(|it| char::from(b'a' + (key / it % 26) as u8));
         let keys = keys.map(|key| format!(r#""{}":1"#, String::from_iter(letters(key))));
         let mut reader = StructureReader::new(Arc::default());
         reader.read(format!("{{{}}}", Vec::from_iter(keys).join(",")).as_bytes());
-        reader.finish().unwrap()
+        Outline::of(&reader.conclude().unwrap(), &[])
     }
 
     /// Five endpoints answer each user with 50 of 10,000 keys, and a sixth has lost its only field.
@@ -224,28 +289,30 @@ mod tests {
     fn maps_cost_bounded_work_and_hide_no_other_endpoint() {
         let (mut endpoints, share) = (Endpoints::default(), Share::whole_percent(10));
         let maps = (0..300).map(|user| (0..50).map(move |it| (user * 7919 + it * 193) % 10_000));
-        let maps = Vec::from_iter(maps.map(structure));
+        let maps = Vec::from_iter(maps.map(outline));
         let (mut users, mut works) = (0_u32.., Vec::new());
         for second in 0..12 {
             let now = Moment::default().after(Millis::from_secs(second));
             for (map, user) in maps.iter().zip(&mut users) {
                 let is_candidate = user % 10 == 0;
                 let side = Side::BOTH[usize::from(!is_candidate)];
-                let order = structure([u32::from(is_candidate && second >= 6)].into_iter());
+                let order = outline([u32::from(is_candidate && second >= 6)].into_iter());
                 for own in ["a", "b", "c", "d", "e", "orders"] {
-                    let structure = if own == "orders" { &order } else { map };
+                    let outline = if own == "orders" { &order } else { map };
                     let names = Names {
                         own,
                         row: own.to_owned(),
                         parent: None,
                     };
                     endpoints.add(
+                        Aspect::Json,
                         names,
                         Response {
                             side,
                             user,
-                            structure,
+                            outline,
                             share,
+                            is_unmatched: false,
                             at: now,
                         },
                     );
