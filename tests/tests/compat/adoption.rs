@@ -29,7 +29,7 @@ const STEPS: [&str; 6] = [
     "ombre release healthy --build b1 --actor ci",
     "PAGES /mail/a ~ v2",
     "USERS /mail/a",
-    "ASK GET /mail/v2/a | status version",
+    "USERS /mail/v2/a",
 ];
 
 /// A way to run `init`, which has a folder of its own.

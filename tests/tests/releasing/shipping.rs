@@ -253,7 +253,7 @@ mod long {
             add_to_envoy(&mut stack.envoy, &stack.controller, [&other].into_iter()).await?;
             run(
                 stack,
-                "release shop --build one",
+                "release shop --build r1",
                 0,
                 "is the candidate on v2",
             )
@@ -264,12 +264,12 @@ mod long {
             prints(
                 stack,
                 &["status", "shop"],
-                "build one on v2 is the candidate",
+                "build r1 on v2 is the candidate",
             )
             .await?;
             // A new leader observes for a minute before it takes a step by itself.
             set_weight(stack, 100.0).await?;
-            run(stack, "release shop --build one --wait", 0, "stable on v2").await?;
+            run(stack, "release shop --build r1 --wait", 0, "stable on v2").await?;
             run(stack, "release shop --idle --wait", 0, "v1\n").await?;
             load.stop().await?.check()
         };
@@ -308,7 +308,7 @@ mod long {
             .run(async |stack| {
                 let load = Load::start(stack.envoy.address(), CONNECTIONS, PACE, users())?;
                 let operator = promoter(stack)?;
-                run(stack, "release shop --idle --build good", 0, "v2\n").await?;
+                run(stack, "release shop --idle --build r1", 0, "v2\n").await?;
                 run(
                     stack,
                     "release shop --idle --build other",
@@ -323,25 +323,25 @@ mod long {
                     "v2 is reserved",
                 )
                 .await?;
-                let first = start(stack, "release shop --build good --wait")?;
+                let first = start(stack, "release shop --build r1 --wait")?;
                 run(
                     stack,
-                    "release shop --build good --wait",
+                    "release shop --build r1 --wait",
                     0,
-                    "build good is promoted",
+                    "build r1 is promoted",
                 )
                 .await?;
-                ends(first, 0, "build good is promoted").await?;
+                ends(first, 0, "build r1 is promoted").await?;
                 run(
                     stack,
-                    "release shop --idle --build good",
+                    "release shop --idle --build r1",
                     0,
                     "needs no deployment",
                 )
                 .await?;
                 run(
                     stack,
-                    "wait shop --build-id good --for promoted",
+                    "wait shop --build-id r1 --for promoted",
                     0,
                     "is promoted",
                 )
@@ -405,13 +405,7 @@ mod long {
                     "failed: GET /shop/a -> 500",
                 )
                 .await?;
-                run(
-                    stack,
-                    "release shop --undo",
-                    0,
-                    "build good on v2 is stable",
-                )
-                .await?;
+                run(stack, "release shop --undo", 0, "build r1 on v2 is stable").await?;
                 eventually(LONG, "v2 serves", async || {
                     (version(stack, "/shop/a", 1).await? == "v2")
                         .then_some(())

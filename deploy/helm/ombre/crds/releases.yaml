@@ -152,7 +152,7 @@ spec:
                   disable:
                     description: |-
                       The checks to turn off: `route`, `user`, `latency`, `errors`, `tail`, `shape`, `volume`, `loop`, `baseline`, `test`,
-                      `graphql`, `probes`, `unreadable`.
+                      `graphql`, `probes`, `unreadable`, `streams`.
                     items:
                       description: A rule that compares the candidate with a limit or with other requests.
                       enum:
@@ -175,6 +175,7 @@ spec:
                       - graphql
                       - probes
                       - unreadable
+                      - streams
                       type: string
                     type: array
                   drain:
@@ -218,7 +219,7 @@ spec:
                           type: string
                         json:
                           description: |-
-                            A field in the first 4 KiB of a plain or gzip JSON body, like `errors` or `result.code`, that is not null, false,
+                            A field in the first 4 KiB of a decoded JSON body, like `errors` or `result.code`, that is not null, false,
                             0 or empty.
                           type: string
                         routes:
@@ -399,8 +400,8 @@ spec:
                     type: object
                   json:
                     description: |-
-                      Whether a release compares the JSON of both builds: lost fields, changed types, and envelopes that report a failure.
-                      With `strict`, a null or an empty list stops the build too.
+                      Whether a release compares the JSON of both builds: lost fields, changed types, envelopes that report a failure, and
+                      nulls or empty lists that last. With `strict`, those roll the build back at once. Off if the evidence is `statistics`.
                     x-kubernetes-preserve-unknown-fields: true
                   outage:
                     description: Rolls back at once when most requests fail.
@@ -733,9 +734,9 @@ spec:
                     description: The version to release. It is not the default version. Required without `slots`.
                     type: string
                   expect:
-                    description: >-
-                      Intended changes, whose responses are not compared. Each is `[METHOD] PATH
-                      [STATUS]`, like `GET /legacy/** 404`.
+                    description: |-
+                      Intended changes, whose responses are not compared. Each is `[METHOD] PATH [STATUS]`, like `GET /legacy/** 404`,
+                      or `PATH opened`, `field NAME`, `empty [PATH] NAME` or `slower`.
                     items:
                       type: string
                     type: array

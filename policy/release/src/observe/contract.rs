@@ -14,6 +14,7 @@ mod endpoints;
 mod intake;
 mod moves;
 mod outline;
+mod place;
 mod properties;
 mod reconnects;
 mod responses;
@@ -33,7 +34,7 @@ pub use change::ContractChange;
 use differences::{Difference, weigh};
 use endpoints::Endpoints;
 pub(crate) use intake::Intake;
-use outline::Symptom;
+use properties::Symptom;
 use reconnects::Reconnects;
 use suspects::Suspect;
 

@@ -107,7 +107,8 @@ pub(crate) const BUGS: [(&str, Setup, &str); 9] = [
             api.users = 1.0;
             api.orders = Some(|side, _, _| serde_json::json!({ (["sum", "total"][side]): 5 }));
         },
-        "`total` is missing",
+        // If the caller moves only at 100%, no response of the stable build is left to name the key.
+        "` is missing",
     ),
 ];
 

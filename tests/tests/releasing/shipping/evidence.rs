@@ -1,9 +1,8 @@
 //! A verdict claims only what was seen.
 
 use axum::Router;
-use axum::http::HeaderMap;
 
-use ombre_tests::compression::gzip;
+use ombre_tests::compression::brotli;
 
 use super::verdicts::{replace, setup};
 use super::*;
@@ -27,17 +26,13 @@ fn strangers(stack: &Stack, asks: &[Ask]) -> Result<Load> {
     Load::start(stack.envoy.address(), 1, PACE, shots.collect())
 }
 
-/// A server that prefers Brotli to gzip.
+/// A server that answers with Brotli.
 fn graphql(body: &str) -> Result<Router> {
-    let gzipped = gzip(body.as_bytes())?;
-    Ok(Router::new().fallback(async move |sent: HeaderMap| {
-        let (encoding, body) = match sent.get("accept-encoding") {
-            Some(accepted) if accepted == "gzip" => ("gzip", gzipped),
-            _ => ("br", b"compressed".to_vec()),
-        };
-        let kind = ("content-type", "application/json");
-        ([kind, ("content-encoding", encoding)], body)
-    }))
+    let headers = [
+        ("content-type", "application/json"),
+        ("content-encoding", "br"),
+    ];
+    Ok(Router::new().fallback((headers, brotli(body.as_bytes())?)))
 }
 
 #[tokio::test]

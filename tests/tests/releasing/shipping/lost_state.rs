@@ -13,7 +13,7 @@ const CONFIRM: &str = "confirm with `ombre release shop --stable v2`";
 async fn prepare(stack: &Stack) -> Result<()> {
     let load = traffic(stack)?;
     let _operator = promoter(stack)?;
-    run(stack, "release shop --build good --wait", 0, "stable on v2").await?;
+    run(stack, "release shop --build r1 --wait", 0, "stable on v2").await?;
     stack.v1.set_faults(failing());
     run(
         stack,
@@ -63,7 +63,7 @@ async fn replace_controller(stack: &mut Stack) -> Result<()> {
         stack,
         "release shop --idle",
         1,
-        "where build good on v2 is stable",
+        "where build r1 on v2 is stable",
     )
     .await?;
     run(stack, "release shop --stable v3", 1, "not a slot").await?;
@@ -71,10 +71,10 @@ async fn replace_controller(stack: &mut Stack) -> Result<()> {
         stack,
         "release shop --stable v2",
         0,
-        "build good on v2 is stable",
+        "build r1 on v2 is stable",
     )
     .await?;
-    run(stack, "release shop --build good --wait", 0, "stable on v2").await?;
+    run(stack, "release shop --build r1 --wait", 0, "stable on v2").await?;
     run(stack, "release shop --idle --force", 0, "v1\n").await?;
     load.stop().await?.check()
 }
@@ -109,7 +109,7 @@ async fn old_backup_and_wrong_directory_move_nobody() -> Result<()> {
             prints(
                 stack,
                 &["status", "shop"],
-                "build good on v2 is stable; v1 is idle",
+                "build r1 on v2 is stable; v1 is idle",
             )
             .await?;
             load.stop().await?.check()?;
@@ -133,7 +133,7 @@ async fn old_backup_and_wrong_directory_move_nobody() -> Result<()> {
                 stack,
                 "release shop --build bad --wait",
                 2,
-                "build good on v2 is stable",
+                "build r1 on v2 is stable",
             )
             .await?;
             load.stop().await?.check()
@@ -147,13 +147,7 @@ async fn envoy_alone_falls_back_to_the_promoted_build() -> Result<()> {
         .run(async |stack| {
             let load = traffic(stack)?;
             let _operator = promoter(stack)?;
-            run(
-                stack,
-                "release shop --build good -- true",
-                0,
-                "stable on v1",
-            )
-            .await?;
+            run(stack, "release shop --build r1 -- true", 0, "stable on v1").await?;
             stack.v2.set_faults(failing());
             run(stack, "release shop --build bad -- true", 2, "failed").await?;
             load.stop().await?;
@@ -215,7 +209,7 @@ mod long {
         quick("")
             .arguments(&["--store", &url])
             .run(async |stack| {
-                run(stack, "release shop --build good", 0, "is the candidate").await?;
+                run(stack, "release shop --build r1", 0, "is the candidate").await?;
                 database.save()?;
                 eventually(LONG, "the database is back", async || {
                     set_weight(stack, 100.0).await

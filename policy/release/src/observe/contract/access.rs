@@ -2,8 +2,7 @@
 
 use ombre_plan::outcomes::Remark;
 
-use super::outline::Symptom;
-use super::properties::Form;
+use super::properties::{Form, Symptom};
 use crate::checks::FEWEST_USERS;
 use crate::duration::{Millis, Moment};
 use crate::samples::{Ending, Row};

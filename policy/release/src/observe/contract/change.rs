@@ -2,7 +2,7 @@
 
 use ombre_plan::json::Kind;
 
-use super::outline::Symptom;
+use super::properties::Symptom;
 use super::suspects::Suspect;
 use crate::finding::Count;
 use crate::tick::Sides;

@@ -6,8 +6,8 @@ use ombre_plan::outcomes::Endpoint;
 
 use super::Contract;
 use super::differences::Difference;
-use super::endpoints::Reach;
-use super::outline::Symptom;
+use super::place::Reach;
+use super::properties::Symptom;
 
 impl Contract {
     /// At most `room` of them. There are none for a build whose responses are broken.

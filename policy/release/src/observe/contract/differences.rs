@@ -4,9 +4,9 @@
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
-use super::endpoints::{Endpoints, Place, Reach};
-use super::outline::Symptom;
-use super::properties::Aspect;
+use super::endpoints::Endpoints;
+use super::place::{Place, Reach};
+use super::properties::{Aspect, Symptom};
 use super::suspects::Suspect;
 use crate::checks::{FEWEST_USERS, ONE_CELL};
 use crate::table::Table;

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use ombre_plan::outcomes::Endpoint;
 
+use super::place::{Place, Reach};
 use super::properties::{Aspect, Form};
 use super::responses::{Response, Responses};
 use super::suspects::Suspects;
@@ -29,24 +30,6 @@ pub(super) struct Endpoints {
     queue: VecDeque<Place>,
     /// The work that later ticks still have to make up for.
     debt: usize,
-}
-
-/// Responses that are compared with each other.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Place {
-    pub(super) aspect: Aspect,
-    pub(super) name: String,
-    pub(super) reach: Reach,
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Reach {
-    /// One endpoint, or the row of its pattern.
-    Endpoint,
-    /// `/orders/search` must not make the fields of the real `/orders/*` look optional.
-    Parent,
-    /// Everything below a path. It reveals a fault that is spread over many rare endpoints.
-    Section,
 }
 
 /// The names under which one response is compared.

@@ -4,8 +4,8 @@ use ombre_plan::outcomes::{Endpoint, Payload, SampleLabel, SampledBody, StreamSt
 use ombre_plan::share::Share;
 
 use super::endpoints::Names;
-use super::outline::{Outline, Symptom};
-use super::properties::{Aspect, Form};
+use super::outline::Outline;
+use super::properties::{Aspect, Form, Symptom};
 use super::responses::Response;
 use super::{Contract, access};
 use crate::duration::Moment;

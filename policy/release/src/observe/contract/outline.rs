@@ -5,7 +5,7 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use ombre_plan::json::{Field, Kind, Step, Structure};
 use ombre_plan::outcomes::EmptyFields;
 
-use super::properties::Form;
+use super::properties::{Form, Symptom};
 
 /// A hash of the steps that lead to a field.
 pub(super) type PathId = u32;
@@ -39,32 +39,6 @@ pub(super) enum Presence {
     Absent(Symptom),
     /// Its container is missing, or was not read whole.
     Unknown,
-}
-
-/// What has become of a field, or of a response as a whole.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Symptom {
-    Missing,
-    Retyped {
-        found: Kind,
-        kind: Kind,
-    },
-    Failure,
-    /// The body is no JSON.
-    Invalid,
-    /// It is `null` or `""`, or `[]` in place of an object as in PHP, or `{}` in place of a list as in Lua.
-    Null,
-    /// The list or the object around it has no content.
-    EmptyContainer,
-    /// It has no body, or one of another type.
-    NoJson,
-    /// It does not match its `Content-Encoding`.
-    Corrupt,
-    UnknownEncoding,
-    /// It serves a request that the stable build refuses with this status.
-    Opened(u16),
-    /// It refuses a WebSocket or an event stream.
-    NoStream,
 }
 
 impl Outline {
@@ -209,13 +183,6 @@ impl Node {
             .flat_map(|kinds| Kind::TYPES.map(|it| kinds.has(it)));
         let bits = flags.fold(1, |bits, flag| bits << 1 | u32::from(flag));
         self.path.wrapping_mul(bits)
-    }
-}
-
-impl Symptom {
-    /// Whether it only shows a lack of data, as in a process that has just started. Any other breaks the contract.
-    pub(super) const fn is_blank(self) -> bool {
-        matches!(self, Self::Null | Self::EmptyContainer)
     }
 }
 

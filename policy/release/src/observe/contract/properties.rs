@@ -1,7 +1,7 @@
 //! What clients rely on in a response, beside its fields. One rule covers all of it: what the stable build's users get and
 //! the candidate's lack is a difference.
 
-use super::outline::Symptom;
+use ombre_plan::json::Kind;
 
 /// A sample of responses. Each has its own places, because filters pick them in different ways.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -26,6 +26,32 @@ pub(super) enum Form {
     Lacking(Symptom),
 }
 
+/// What has become of a field, or of a response as a whole.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Symptom {
+    Missing,
+    Retyped {
+        found: Kind,
+        kind: Kind,
+    },
+    Failure,
+    /// The body is no JSON.
+    Invalid,
+    /// It is `null` or `""`, or `[]` in place of an object as in PHP, or `{}` in place of a list as in Lua.
+    Null,
+    /// The list or the object around it has no content.
+    EmptyContainer,
+    /// It has no body, or one of another type.
+    NoJson,
+    /// It does not match its `Content-Encoding`.
+    Corrupt,
+    UnknownEncoding,
+    /// It serves a request that the stable build refuses with this status.
+    Opened(u16),
+    /// It refuses a WebSocket or an event stream.
+    NoStream,
+}
+
 impl Aspect {
     /// The ways in which one of its responses can differ as a whole.
     pub(super) const fn symptoms(self) -> &'static [Symptom] {
@@ -46,5 +72,12 @@ impl Form {
             (Self::Sound, _) | (_, Symptom::Opened(_)) => Some(false),
             _ => None,
         }
+    }
+}
+
+impl Symptom {
+    /// Whether it only shows a lack of data, as in a process that has just started. Any other breaks the contract.
+    pub(super) const fn is_blank(self) -> bool {
+        matches!(self, Self::Null | Self::EmptyContainer)
     }
 }

@@ -21,7 +21,9 @@ const QUIET_ROUND: (usize, Millis) = (32, Millis::from_secs(60));
 /// compared with themselves, before and after their move.
 const FEW_USERS: usize = 32;
 const MOST_REPEATS: usize = 16;
+/// A round at 100% never ends, and the responses of a map all differ.
 const MOST_OUTLINES: usize = 2 * FULL_ROUND.0;
+/// The users of both builds, of whom those who have moved count twice.
 const HANDFUL: u64 = 12;
 /// A difference has subsided once so many affected users should have followed the last one.
 const SUBSIDED: f64 = 6.0;
@@ -85,7 +87,7 @@ pub(super) struct Tested {
     pub(super) nats: f64,
     /// The users who had it on the stable build and lack it on the candidate, and the evidence that their move is the cause.
     pub(super) movers: (u64, f64),
-    /// When each user of the candidate came, and whether it was affected.
+    /// When each response of the candidate came, and whether it was affected.
     visits: Vec<(Moment, bool)>,
 }
 

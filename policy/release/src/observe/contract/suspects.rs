@@ -6,9 +6,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use ombre_plan::json::{Kind, Step};
 
 use super::census::{Census, Gap};
-use super::endpoints::{Place, Reach};
-use super::outline::{Node, Outline, PathId, Presence, Symptom};
-use super::properties::{Aspect, Form};
+use super::outline::{Node, Outline, PathId, Presence};
+use super::place::{Place, Reach};
+use super::properties::{Aspect, Form, Symptom};
 use super::responses::{Responses, Telling, Tested};
 use crate::checks::FEWEST_USERS;
 use crate::duration::Moment;
