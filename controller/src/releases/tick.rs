@@ -105,6 +105,7 @@ impl Engine {
         let serving = envoys.iter().filter(|envoy| envoy.is_served(grace));
         monitors.follow_envoys(serving, reported, now);
         for (service, slot) in &mut self.stable_slots {
+            slot.add_bodies(service, reported.map_or(&[], |it| it.bodies()));
             slot.add_totals(service, &mut monitors, collected, now);
         }
         monitors.observe(reported, &self.fleet, now);

@@ -358,6 +358,10 @@ impl<'a> Routed<'a> {
                 self.choice.is_moved_by_share && (unit.is_some() || !self.choice.is_split)
             }
             Reason::Default if self.choice.page.is_some() || self.choice.is_migrated => false,
+            // An undo has given it all users.
+            Reason::Default if self.service.rollout.is_none() => {
+                self.plan.counting.is_compared(self.route.service)
+            }
             Reason::Rollout | Reason::Diverted => true,
             Reason::Breaker if self.choice.rollout.is_some() => true,
             // A hash has chosen the group too.

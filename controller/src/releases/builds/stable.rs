@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use ombre_plan::outcomes::SampledBody;
 use ombre_release::builds::{Slots, StableTrial};
 use ombre_release::duration::Moment;
 use ombre_release::finding::Count;
@@ -32,6 +33,16 @@ impl Handle {
 }
 
 impl StableSlot {
+    /// Takes its own among the sampled bodies of a tick.
+    pub(in crate::releases) fn add_bodies(&mut self, service: &str, bodies: &[SampledBody]) {
+        let stable = &self.spec.attempt.stable;
+        for body in bodies {
+            if body.service == service && body.version == *stable {
+                self.trial.observe_body(&body.payload);
+            }
+        }
+    }
+
     /// Gives the slot a health where no filter reports a sample, from what older filters and Envoy's statistics count.
     pub(in crate::releases) fn add_totals(
         &mut self,
@@ -103,7 +114,7 @@ impl Engine {
             if let Some(monitor) = self.handle.monitors.write().stable_mut(service) {
                 trial.observe(monitor);
             }
-            let is_undo = slots.is_on_trial(now) && slots.can_undo();
+            let is_undo = slots.is_on_trial(now) && slots.has_just_undone();
             let refusing = trial.refusing().filter(|_| is_undo);
             let may_revert = slots.is_on_trial(now) && !spec.rules.sync_log;
             match trial.failing().or(refusing) {

@@ -44,8 +44,10 @@ pub(super) fn add(plan: &mut PlanBuilder, service: &Service, stored: &SlotTables
     if let Some(rules) = json_rules(service, stored).filter(|_| degrade.terms.compares_json) {
         plan.compare_json(rules);
     }
-    if service.rollout.is_some() && settings.evidence.source == EvidenceSource::Filter {
-        plan.remark(degrade.remarks);
+    if settings.evidence.source == EvidenceSource::Filter {
+        if service.rollout.is_some() {
+            plan.remark(degrade.remarks);
+        }
         if let Some(comparison) = comparison(service, degrade, stored) {
             plan.compare(comparison);
         }
@@ -109,17 +111,19 @@ pub(super) fn add_period(plan: &mut PlanBuilder, service: &Service, stored: &Slo
     }
 }
 
-/// `None` unless two builds are being compared.
+/// `None` unless two builds are being compared, or an undo is on trial.
 fn comparison(service: &Service, degrade: &Degrade, stored: &SlotTables) -> Option<Comparison> {
-    compared_rollout(service)?;
+    let slots = stored.builds.get(&service.name);
+    let is_compared =
+        compared_rollout(service).is_some() || slots.is_some_and(Slots::has_just_undone);
     let record = candidate_record(service, stored);
-    Some(Comparison {
+    is_compared.then(|| Comparison {
         stable: degrade.fallback.unwrap_or(service.default),
         reconnects: record.map(|it| it.reconnects.clone()).unwrap_or_default(),
     })
 }
 
-/// The same.
+/// `None` unless two builds are being compared.
 fn json_rules(service: &Service, stored: &SlotTables) -> Option<JsonRules> {
     let rollout = compared_rollout(service)?;
     let mut rules = service.json_seeds(stored);

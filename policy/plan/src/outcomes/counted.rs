@@ -123,7 +123,7 @@ impl RequestDetails {
             expected: plan.expected.get(service as usize).cloned().flatten(),
             json: plan.json.get(service as usize).cloned().flatten(),
             share: None,
-            is_compared: matches!(plan.comparisons.get(service as usize), Some(Some(_))),
+            is_compared: plan.is_compared(service),
         }
     }
 

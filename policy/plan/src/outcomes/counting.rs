@@ -97,6 +97,10 @@ impl CountingPlan {
         self.services.get(number as usize)?.as_ref()
     }
 
+    pub(crate) fn is_compared(&self, service: u32) -> bool {
+        matches!(self.comparisons.get(service as usize), Some(Some(_)))
+    }
+
     pub(crate) fn protection(&self, service: u32) -> Option<&Protection> {
         self.options.get(service as usize)?.protection.as_deref()
     }

@@ -1,6 +1,8 @@
 //! How the stable slot has done since it got all users. That decides whether an undo or a return is reverted, and how long
 //! the other slot is kept.
 
+use ombre_plan::outcomes::Payload;
+
 use crate::duration::Moment;
 use crate::finding::Count;
 use crate::health::{Monitor, is_far_above};
@@ -17,6 +19,8 @@ pub struct StableTrial {
     failing: Option<Count>,
     /// The successes among its requests.
     successes: Count,
+    /// The corrupt ones among its sampled bodies. Filters take that sample only after an undo.
+    corrupt: Count,
     is_proven: bool,
 }
 
@@ -39,12 +43,20 @@ impl StableTrial {
         }
     }
 
-    /// Follows the slot's health.
+    /// Takes a sampled body of the slot.
+    pub fn observe_body(&mut self, payload: &Payload) {
+        let is_corrupt = matches!(payload, Payload::Corrupt);
+        self.corrupt = self.corrupt + (is_corrupt.into(), 1).into();
+    }
+
+    /// Follows the slot's health. A few corrupt bodies may be an old bug, which the operator prefers to the new one.
     pub fn observe(&mut self, slot: &Monitor) {
-        self.failing = slot.health().failing();
+        let corrupt = Some(self.corrupt).filter(|it| it.ratio() > 0.5);
+        let undecodable = corrupt.filter(|it| it.trials >= ENOUGH);
+        self.failing = slot.health().failing().or(undecodable);
         self.successes = slot.successes_since(self.since);
         let Count { hits, trials } = self.successes;
-        self.is_proven |= trials >= ENOUGH && hits > 0 && self.failing.is_none();
+        self.is_proven |= trials >= ENOUGH && hits > 0 && self.failing.or(corrupt).is_none();
     }
 
     /// The failed and all recent requests, while the slot is failing.

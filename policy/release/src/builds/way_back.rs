@@ -90,6 +90,12 @@ impl Slots {
         }
     }
 
+    /// Whether their last change was an undo that the spare slot can revert.
+    #[must_use]
+    pub fn has_just_undone(&self) -> bool {
+        self.last.kind == ChangeKind::Switched && self.can_undo()
+    }
+
     /// Whether an undo or a return is recent enough to be reverted.
     #[must_use]
     pub fn is_on_trial(&self, now: Moment) -> bool {

@@ -138,6 +138,24 @@ fn worlds_that_resemble_a_lost_property_are_promoted() {
 }
 
 #[test]
+fn quiet_traffic_shows_a_lost_access_check() {
+    let [(_, setup, _), ..] = properties::BUGS;
+    for seed in 0..8 {
+        let mut api = properties::world(seed, 2.0, setup);
+        assert_ne!(api.release(), Promoted, "seed {seed}");
+    }
+}
+
+/// Every 20 s, another user takes the place of one at `/online`.
+#[test]
+fn map_that_changes_as_its_only_caller_moves_loses_no_field() {
+    for seed in 0..20 {
+        let mut api = properties::world(seed, 2.0, |api| api.users = 1.0);
+        assert_eq!(api.release(), Promoted, "seed {seed}: {:?}", found(&api));
+    }
+}
+
+#[test]
 fn only_a_container_may_be_another_empty_one() {
     let cases: [(Orders, _); 3] = [
         (

@@ -171,8 +171,12 @@ impl Excess<'_> {
         let is_doubtful = if answer.is_failure() {
             evidence > part.budget.doubt || self.is_unheard_of(part.all)
         } else {
-            let is_every_user =
-                users.hits == users.trials && users.hits >= 3 && self.is_unheard_of(part.entry);
+            // A scanner without cookies looks like many users, and gets its answer all over the service.
+            let surprise = -(users.hits as f64) * part.all.totals.usual(answer).ratio().ln();
+            let is_every_user = users.hits == users.trials
+                && users.hits >= 3
+                && self.is_unheard_of(part.entry)
+                && surprise > part.budget.doubt;
             is_every_user
                 || evidence > part.budget.doubt + if is_most || is_novel { 0.0 } else { 3.0 }
         };

@@ -9,6 +9,9 @@ use crate::samples::{Ending, Row};
 use crate::table::{Answer, Entry, Table};
 use crate::tick::Side;
 
+/// Fewer refused users may be a few clients with an expired token.
+pub(super) const FEWEST_REFUSED: u64 = 8;
+
 /// What one user got at an endpoint in a tick. A refusal stands for all of it.
 pub(super) fn form_of(row: &Row) -> Option<Form> {
     let has = |ending| row.count(|it| it == ending) > 0;

@@ -12,6 +12,8 @@ use crate::tick::{Side, Sides};
 /// An object is a map if its users get more different keys than this, and more than twice as many as one response has.
 /// Fewer may be the fields of several operations at one endpoint, as in JSON-RPC.
 const MAP_KEYS: usize = 256;
+/// A build that renames every key of an object makes two generations of them.
+const GENERATIONS: usize = 3;
 
 pub(super) struct Census<'r> {
     /// In the order of their first appearance, so that the result does not depend on the hasher.
@@ -24,9 +26,21 @@ struct Tally<'r> {
     node: &'r Node,
     outline: &'r Outline,
     users: Sides<Users>,
-    /// The different keys below it, and the most in one response.
-    keys: usize,
-    most_children: usize,
+    /// The responses that have it.
+    outlines: usize,
+    keys: Keys<'r>,
+}
+
+/// The keys below one path.
+#[derive(Default)]
+struct Keys<'r> {
+    different: usize,
+    most_at_once: usize,
+    /// The responses that have brought a new one, and the last of these.
+    generations: usize,
+    newest: Option<&'r Outline>,
+    /// Whether one is in every response.
+    has_fixed: bool,
 }
 
 /// The users of one build who got a path.
@@ -54,6 +68,8 @@ pub(super) struct Gap<'r> {
     pub(super) is_partial: bool,
     /// Whether it is a key of a map.
     pub(super) is_entry: bool,
+    /// Whether new keys keep replacing those of its object, as in a map of the users who are online.
+    pub(super) is_transient: bool,
 }
 
 impl<'r> Census<'r> {
@@ -89,12 +105,13 @@ impl<'r> Census<'r> {
     }
 
     fn count_keys(&mut self) {
-        let keys = self.tallies.iter().map(|it| it.node);
-        let keys = keys.filter(|it| matches!(it.field.step, Step::Key(_)));
-        let objects = Vec::from_iter(keys.filter_map(|it| self.positions.get(&it.parent)));
-        for at in objects {
-            if let Some(object) = self.tallies.get_mut(*at) {
-                object.keys += 1;
+        let keys = self.tallies.iter();
+        let keys = keys.filter(|it| matches!(it.node.field.step, Step::Key(_)));
+        let keys = Vec::from_iter(keys.map(|it| (it.node.parent, it.outline, it.outlines)));
+        for (parent, first, outlines) in keys {
+            let at = self.positions.get(&parent);
+            if let Some(object) = at.and_then(|at| self.tallies.get_mut(*at)) {
+                object.keys.add(first, outlines == object.outlines);
             }
         }
     }
@@ -115,6 +132,7 @@ impl<'r> Census<'r> {
         });
         let blank = |it: &Tally<'_>| u64::from(it.users.candidate.blank);
         let nested = parent.filter(|it| it.node.field.step != Step::Body || step == Step::Element);
+        let siblings = parent.filter(|_| matches!(step, Step::Key(_)));
         (lacking.candidate.hits + lacking.stable.hits > 0).then(|| Gap {
             node: tally.node,
             outline: tally.outline,
@@ -122,7 +140,8 @@ impl<'r> Census<'r> {
             lacking,
             blank: blank(tally) + nested.map_or(0, blank),
             is_partial: of_kind(stable.anywhere, kind) > of_kind(stable.everywhere, kind),
-            is_entry: matches!(step, Step::Key(_)) && parent.is_some_and(Tally::is_map),
+            is_entry: siblings.is_some_and(|it| it.keys.are_entries()),
+            is_transient: siblings.is_some_and(|it| it.keys.are_transient()),
         })
     }
 }
@@ -133,20 +152,35 @@ impl<'r> Tally<'r> {
             node,
             outline,
             users: Sides::default(),
-            keys: 0,
-            most_children: 0,
+            outlines: 0,
+            keys: Keys::default(),
         }
     }
 
     fn add(&mut self, node: &Node, users: Sides<u32>) {
-        self.most_children = self.most_children.max(node.children.into());
+        self.outlines += 1;
+        self.keys.most_at_once = self.keys.most_at_once.max(node.children.into());
         for side in Side::BOTH.into_iter().filter(|it| users[*it] > 0) {
             self.users[side].add(node, users[side]);
         }
     }
+}
 
-    fn is_map(&self) -> bool {
-        self.keys > MAP_KEYS.max(2 * self.most_children)
+impl<'r> Keys<'r> {
+    /// Takes them in the order of their `first` responses.
+    fn add(&mut self, first: &'r Outline, is_fixed: bool) {
+        let before = self.newest.replace(first);
+        self.different += 1;
+        self.generations += usize::from(before.is_none_or(|it| !std::ptr::eq(it, first)));
+        self.has_fixed |= is_fixed;
+    }
+
+    fn are_entries(&self) -> bool {
+        self.different > MAP_KEYS.max(2 * self.most_at_once)
+    }
+
+    const fn are_transient(&self) -> bool {
+        !self.has_fixed && self.generations >= GENERATIONS
     }
 }
 

@@ -2,8 +2,9 @@
 //! reported under the one that describes it best.
 
 use std::cmp::Reverse;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
+use super::access::FEWEST_REFUSED;
 use super::endpoints::Endpoints;
 use super::place::{Place, Reach};
 use super::properties::{Aspect, Symptom};
@@ -15,8 +16,6 @@ use crate::table::Table;
 const MAX_DIFFERENCES: usize = 256;
 /// The evidence, in nats, from which a step waits for more users. A verdict names what has this much too.
 const DOUBTED: f64 = 5.0;
-/// Fewer refused users may be a few clients with an expired token.
-const FEWEST_REFUSED: u64 = 8;
 
 /// A suspect that chance hardly explains.
 #[derive(Debug, Clone)]
@@ -36,24 +35,22 @@ struct Found<'e> {
     is_proven: bool,
 }
 
-/// Proven failures first, and then the strongest evidence. All fields share one rate of false alarms, and one that no
-/// user has lacked can raise none.
+/// The tests of each aspect, which share one rate of false alarms. An API's many fields must not hide its few refusals.
+struct Corrections(BTreeMap<Aspect, usize>);
+
+/// Proven failures first, and then the strongest evidence.
 pub(super) fn weigh(
     endpoints: &Endpoints,
     table: &Table,
     is_counted: impl Fn(&Suspect) -> bool,
 ) -> Vec<Difference> {
-    let [of_rows, of_all] = [true, false].map(|only_rows| {
-        let counted = endpoints.iter().filter(|(_, it)| it.is_row || !only_rows);
-        let tests: usize = counted.map(|(_, it)| it.suspects.tests).sum();
-        (tests.max(1) as f64).ln()
-    });
+    let [of_rows, of_all] = [true, false].map(|only_rows| Corrections::of(endpoints, only_rows));
     let with_suspects = endpoints
         .iter()
         .filter(|(_, it)| !it.suspects.found.is_empty());
     let current = with_suspects.filter(|(place, it)| it.is_current(place, table));
     let all = current.flat_map(|(place, compared)| {
-        let shared = if compared.is_row { of_rows } else { of_all };
+        let shared = if compared.is_row { &of_rows } else { &of_all }.nats(place.aspect);
         compared.suspects.found.iter().map(move |suspect| Found {
             place,
             is_row: compared.is_row,
@@ -67,8 +64,13 @@ pub(super) fn weigh(
 
     // A release ends at its first proven difference, when others have met only a few users.
     let has_proven = found.iter().any(|it| it.is_proven);
-    let doubted = DOUBTED + if has_proven { -2.0 } else { of_rows };
-    found.retain(|it| it.is_proven || it.may_be_doubt() && it.suspect.nats > doubted);
+    let doubted = |aspect| match has_proven {
+        true => DOUBTED - 2.0,
+        false => DOUBTED + of_rows.nats(aspect),
+    };
+    found.retain(|it| {
+        it.is_proven || it.may_be_doubt() && it.suspect.nats > doubted(it.place.aspect)
+    });
     found.sort_by_key(Found::rank);
     found.truncate(MAX_DIFFERENCES);
     Vec::from_iter(found.into_iter().map(|it| Difference {
@@ -112,6 +114,20 @@ fn remove_repetitions(found: &mut Vec<Found<'_>>) {
         is_proven: it.is_proven || proven.contains(&at),
         ..*it
     }));
+}
+
+impl Corrections {
+    fn of(endpoints: &Endpoints, only_rows: bool) -> Self {
+        let mut tests = BTreeMap::new();
+        for (place, compared) in endpoints.iter().filter(|(_, it)| it.is_row || !only_rows) {
+            *tests.entry(place.aspect).or_default() += compared.suspects.tests;
+        }
+        Self(tests)
+    }
+
+    fn nats(&self, aspect: Aspect) -> f64 {
+        (self.0.get(&aspect).map_or(1, |tests| *tests.max(&1)) as f64).ln()
+    }
 }
 
 impl Found<'_> {

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use ombre_plan::json::{Kind, Step};
 
+use super::access::FEWEST_REFUSED;
 use super::census::{Census, Gap};
 use super::outline::{Node, Outline, PathId, Presence};
 use super::place::{Place, Reach};
@@ -43,7 +44,7 @@ const MANY_SIBLINGS: usize = 3;
 #[derive(Debug, Clone, Default)]
 pub(super) struct Suspects {
     pub(super) found: Vec<Suspect>,
-    /// The number of fields that some user has lacked.
+    /// The number of fields and properties that enough users have lacked to raise a false alarm.
     pub(super) tests: usize,
     /// The fields, responses and users that the comparison has looked at.
     pub(super) work: usize,
@@ -169,7 +170,11 @@ impl<'r> Search<'r> {
             }
         };
         self.suspects.work += 2 * responses.visits();
-        self.suspects.tests += usize::from(candidate.hits + stable.hits > 0);
+        let fewest = match place.aspect {
+            Aspect::Access => FEWEST_REFUSED,
+            _ => 1,
+        };
+        self.suspects.tests += usize::from(candidate.hits + stable.hits >= fewest);
         if is_lost && tested.is_suspect() {
             self.suspects
                 .found
@@ -268,7 +273,7 @@ impl<'r> Search<'r> {
             _ => None,
         });
         let symptom = most_common(symptoms)?;
-        let tested = responses.test(Telling::First, |it| {
+        let mut tested = responses.test(Telling::First, |it| {
             let (candidate, stable) = match presence(it) {
                 Presence::Present => (Some(false), Some(false)),
                 Presence::Absent(symptom) => (Some(counts(symptom)), Some(true)),
@@ -277,6 +282,10 @@ impl<'r> Search<'r> {
             Sides { candidate, stable }
         });
         self.suspects.work += 2 * responses.visits();
+        if gap.is_transient {
+            // Such a key leaves at some time, whether its caller has moved or not.
+            tested.movers = Default::default();
+        }
         // A field is lost if the stable build always has it, or the candidate never has. Any other is optional.
         let is_usual = tested.users.stable.ratio() <= BLIP && !gap.is_partial;
         let is_missed = match gap.node.field.step {

@@ -102,3 +102,25 @@ fn unknown_encoding_holds_a_build_unless_both_have_it() {
         "The compared endpoints have 0% of the sampled requests",
     );
 }
+
+/// The first build mislabels the bodies of some paths once an undo has deployed it to the canary.
+fn undo_that_mislabels(paths: &'static [&str]) -> Scenario {
+    let call = |visit: Visit| Call::get(["/", "/cart", "/orders"][visit.number as usize % 3]);
+    let mut scenario = release_of(Application::new(call, move |received| {
+        let is_redeployed = !received.is_new() && received.age < received.second;
+        match is_redeployed && paths.contains(&received.path()) {
+            true => result(true).header("content-encoding", "gzip"),
+            false => result(true),
+        }
+    }));
+    scenario.services[0].jobs.push(Job::new(Undo, "r1", 900));
+    scenario
+}
+
+#[test]
+fn undo_is_reverted_if_most_bodies_are_corrupt() {
+    let most = undo_that_mislabels(&["/", "/cart", "/orders"]);
+    ends(&most, &[PROMOTED, REFUSED], "users are back on home");
+    let few = undo_that_mislabels(&["/cart"]);
+    ends(&few, &[PROMOTED, PROMOTED], "build r1");
+}
