@@ -316,9 +316,7 @@ impl Cli {
             }
             Subcommand::Unlock(args) => return commands::run(&args, Command::Unlock, output),
             Subcommand::Rollback(args) => return commands::rollback(&args, output),
-            Subcommand::SetWeight(args) => {
-                return commands::run(&args.command, Command::SetWeight(args.weight), output);
-            }
+            Subcommand::SetWeight(args) => return commands::set_weight(&args, output),
             Subcommand::Experiment(args) => experiment::run(&args, output),
             Subcommand::Override(args) => overrides::run(&args, output),
             Subcommand::Route(args) => overrides::route(&args, output),

@@ -31,7 +31,7 @@ use ombre_plan::filter_kind::FilterKind;
 use ombre_xds::registry::Registry;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
-use tracing::{info, warn};
+use tracing::warn;
 use utoipa::ToSchema;
 
 use crate::access::ServicePatterns;
@@ -113,6 +113,8 @@ pub struct Envoy {
     pub left: bool,
     /// Whether an Envoy with the same `node.id` has taken its place, as after a restart.
     pub replaced: bool,
+    /// The instance of the process that it has hot-restarted.
+    predecessor: Option<String>,
     /// Its xDS streams, if it is served over xDS.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub xds: Option<XdsStatus>,
@@ -188,15 +190,12 @@ impl Envoys {
             return poll;
         };
         let mut table = self.table.lock();
-        if !table.contains_key(&id) {
-            if table.len() >= MOST_ENVOYS {
-                remove_oldest(&mut table);
-            }
-            mark_replaced(&mut table, &id);
+        if !table.contains_key(&id) && table.len() >= MOST_ENVOYS {
+            remove_oldest(&mut table);
         }
         let envoy = table.entry(id.clone());
         let envoy = envoy.or_insert_with(|| Envoy::new(id, now));
-        (envoy.last_seen, envoy.left, envoy.replaced) = (now, false, false);
+        (envoy.last_seen, envoy.left) = (now, false);
         envoy.is_missing = false;
         match kind {
             Kind::Policy => envoy.received.policy = Some(after),
@@ -264,14 +263,14 @@ impl Envoys {
         let newest = [Kind::Policy, Kind::Decisions].map(|kind| self.documents.revision(kind));
         let newest = newest.into_iter().max().flatten();
         let published = self.documents.newer_since(Kind::Policy, None);
+        envoys
+            .chunk_by_mut(|one, other| one.id.name == other.id.name)
+            .for_each(|namesakes| presence::mark_replaced(namesakes, now));
         for envoy in &mut envoys {
             envoy.ahead = newest.is_some() && envoy.applied.decisions > newest;
             envoy.reads = self.reads(envoy);
             envoy.presence = envoy.presence_at(now, published);
         }
-        envoys
-            .chunk_by_mut(|one, other| one.id.name == other.id.name)
-            .for_each(presence::mark_hot_restarted);
         envoys
     }
 
@@ -329,6 +328,7 @@ impl Envoy {
             predates_chains: false,
             predates_members: false,
             predates_route_apis: false,
+            predecessor: None,
             scope: None,
             rejected: None,
             entry: EntryReport::default(),
@@ -374,28 +374,6 @@ impl Envoy {
 
     fn away(&self, now: Instant) -> Duration {
         now.saturating_duration_since(self.last_seen)
-    }
-}
-
-/// Marks the Envoys with this `node.id` that left before `by` connected: `by` is their restart. Those that
-/// have not left are other Envoys, or the old process during a hot restart.
-fn mark_replaced(table: &mut BTreeMap<EnvoyId, Envoy>, by: &EnvoyId) {
-    let same_name = table.range_mut(EnvoyId::named(&by.name)..);
-    let mut connected = 0;
-    for (_, envoy) in same_name.take_while(|(other, _)| other.name == by.name) {
-        envoy.replaced = envoy.has_left() || envoy.is_missing;
-        connected += usize::from(envoy.waiting > 0);
-    }
-    match connected {
-        0 => {}
-        1 => info!(
-            node_id = by.name,
-            "a second process has this `node.id`: unless that is a hot restart, give each Envoy its own"
-        ),
-        _ => warn!(
-            node_id = by.name,
-            "several Envoys have the same `node.id`: give each its own"
-        ),
     }
 }
 

@@ -184,9 +184,11 @@ impl Experiments {
         name: &str,
     ) -> Result<Option<ExperimentResults>, StoreUnavailable> {
         self.record_definitions(publisher);
+        let active = publisher.status().active;
+        let current = active.and_then(|it| run_of(it.compiled.experiment(service, name)?));
         publisher.slots().secret.map_or(Ok(None), |_| {
             self.storage
-                .with(|store| archive::read(store, service, name))
+                .with(|store| archive::read(store, service, name, current))
         })
     }
 

@@ -63,7 +63,8 @@ use crate::policies::publish::Publisher;
 use crate::store::access::{StoreAccess, StoreUnavailable};
 use crate::store::{EnvoyName, Role, Store, StoreError};
 pub(crate) use builds::{
-    AuthorizedCancel, AuthorizedRequest, BuildError, Intent, JobOptions, Wait, behind, moved_with,
+    AuthorizedCancel, AuthorizedRequest, BuildError, Intent, Interruption, JobOptions, Wait,
+    behind, moved_with,
 };
 pub use commands::CommandError;
 pub(crate) use commands::ForeignPeer;
@@ -151,6 +152,8 @@ pub struct Engine {
     stable_slots: BTreeMap<String, builds::StableSlot>,
     replicas: BTreeMap<SyncTarget, replication::Replica>,
     heartbeats: Heartbeats,
+    /// By service, the job that SIGTERM has ended, until it is known where its users are better off.
+    terminated: BTreeMap<String, AuthorizedRequest>,
     /// By service, the first revision with the token of its last smoke test.
     smoke_revisions: BTreeMap<String, (TokenHash, Option<Revision>)>,
     started: Moment,

@@ -100,7 +100,15 @@ impl Runner {
             let build = build.or_else(|| status.previous.clone());
             return Self::undo_of_roll(build, status);
         }
-        let previous = match is_unfinished {
+        let is_undone = |id: &str| {
+            status
+                .view
+                .build(id)
+                .is_some_and(|it| it.state == BuildState::Undone)
+        };
+        // A second undo repeats the first. Going forward again needs the build.
+        let is_repeated = is_unfinished || status.previous.as_deref().is_some_and(is_undone);
+        let previous = match is_repeated {
             true => &slots.stable.build,
             false => &status.previous,
         };

@@ -3,6 +3,7 @@
 
 use ombre_plan::active::{ActivePlan, Applied, ApplyError};
 use ombre_plan::document::{Kind, Revision, split};
+use ombre_plan::expiry::Lapse;
 use ombre_plan::switches::Switches;
 use ombre_plan::turns::Turns;
 
@@ -17,10 +18,12 @@ pub trait Inbox {
     fn sealed(&self, kind: Kind) -> Option<Vec<u8>>;
 }
 
-/// The one record of fail-backs that an Envoy has, whatever its workers and configurations.
+/// The one record of fail-backs and leases that an Envoy has, whatever its workers and configurations.
 pub trait TurnRecord: Clock {
     /// Changes the record atomically. Returns it, and the result of `change`, which may run more than once.
     fn update_turns(&self, change: impl FnMut(&mut Turns) -> bool) -> (Turns, bool);
+    /// `None` while its leases on shares hold.
+    fn lapse(&self) -> Option<Lapse>;
 }
 
 /// A revision for each kind of document; zero where there is none.
@@ -119,6 +122,7 @@ impl<T: TurnRecord + Clone> ActiveDocuments<T> {
         });
         applied.inspect_err(|_| meter.event(FilterEvent::DocumentRejected))?;
         (self.active, self.attempted) = (next.active, next.attempted);
+        self.follow_lapse();
         Ok(())
     }
 
@@ -145,7 +149,15 @@ impl<T: TurnRecord + Clone> ActiveDocuments<T> {
                 Err(error) => self.reject(Kind::Decisions, &error, meter),
             }
         }
+        self.follow_lapse();
         self.attempted != before
+    }
+
+    /// Sends the users of expired shares to the stable version, or back. Call it at every tick.
+    pub fn follow_lapse(&mut self) {
+        if self.active.decisions().has_leases() {
+            self.active.follow_lapse(self.turns.lapse().as_ref());
+        }
     }
 
     /// Whether writes to any version are refused.

@@ -222,6 +222,10 @@ pub trait Counters {
     fn define_histogram(&self, name: &str) -> Option<u32>;
     /// Adds a value to a histogram.
     fn record(&self, id: u32, value: u64);
+    /// Sets a gauge, and returns what the old process of a hot restart has set it to. Envoy adds that while it runs.
+    fn inherit_gauge(&self, _name: &str, _value: u64) -> Option<u64> {
+        None
+    }
 }
 
 /// The host's random number generator.

@@ -4,11 +4,13 @@
 
 mod backlog;
 mod body_readers;
+mod closer;
 mod decoder;
 mod destination;
 mod ending;
 mod graphql;
 mod in_flight;
+mod leases;
 mod origins;
 mod prober;
 mod recorder;
@@ -24,8 +26,10 @@ mod uploader;
 
 use std::time::Duration;
 
+pub use closer::StreamCloser;
 pub use decoder::{DecodeError, Decoder, Encoding};
 pub use destination::ClusterNaming;
+pub use leases::Leases;
 pub use prober::Prober;
 pub use recorder::Recorder;
 #[cfg(any(test, target_arch = "wasm32"))]
@@ -33,7 +37,6 @@ pub(crate) use recording::Recording;
 pub use recording::ThreadState;
 pub use reporter::Reporter;
 pub use shared::SharedOutcomes;
-pub use streams::StreamCloser;
 pub use uplink::Uplink;
 pub use uploader::Uploader;
 

@@ -42,7 +42,9 @@ pub struct Poller<H, W> {
     /// The value of the header, if the configuration has a token.
     authorization: Option<String>,
     /// Differs between processes with one node id, and changes when Envoy restarts.
-    instance: String,
+    instance: u64,
+    /// The instance of the process that this one has hot-restarted.
+    predecessor: Option<u64>,
     /// The number of the last call, by which the controller sees that one has overtaken another. It begins at the time in
     /// microseconds, above those of an earlier poller.
     sequence: u64,
@@ -83,7 +85,8 @@ impl<H: Timer + HttpCalls + Counters + Entropy, W: Workers<H>> Poller<H, W> {
             authorization,
             node: header_text(node),
             switches: header_text(&switches.describe()),
-            instance: format!("{instance:016x}"),
+            instance,
+            predecessor: None,
             metrics,
             polls: [Kind::Policy, Kind::Decisions].map(|kind| Poll::new(kind, latest.of(kind))),
             workers,
@@ -129,6 +132,7 @@ impl<H: Timer + HttpCalls + Counters + Entropy, W: Workers<H>> Poller<H, W> {
             self.refreshed_ms = now;
             self.report = self.workers.report(&self.host);
         }
+        self.find_predecessor();
         self.send_due(now);
         self.ask_last_known(now);
         self.report_changes(now);
@@ -173,6 +177,14 @@ impl<H: Timer + HttpCalls + Counters + Entropy, W: Workers<H>> Poller<H, W> {
         }
     }
 
+    /// Nothing else tells a hot restart from a second Envoy with the same `node.id`.
+    fn find_predecessor(&mut self) {
+        if self.predecessor.is_none() {
+            self.predecessor = self.host.inherit_gauge("ombre_instance", self.instance);
+            self.reported.take_if(|_| self.predecessor.is_some());
+        }
+    }
+
     fn ask_last_known(&mut self, now: u64) {
         if self.has_policy() {
             self.last_known = LastKnown::Done;
@@ -190,6 +202,7 @@ impl<H: Timer + HttpCalls + Counters + Entropy, W: Workers<H>> Poller<H, W> {
             Err(error) => return log::warn!("the last-known documents were rejected: {error}"),
         };
         log::info!("the controller does not answer: using the last-known documents");
+        self.workers.lapse(&self.host);
         for (kind, sealed) in [
             (Kind::Policy, pair.policy),
             (Kind::Decisions, pair.decisions),
@@ -272,6 +285,8 @@ impl<H: Timer + HttpCalls + Counters + Entropy, W: Workers<H>> Poller<H, W> {
         self.sequence += 1;
         let (format, sequence) = (FORMAT.to_string(), self.sequence.to_string());
         let crashed = self.workers.crashed();
+        let name = |instance: u64| format!("{instance:016x}");
+        let (instance, predecessor) = (name(self.instance), self.predecessor.map(name));
         let mut headers = vec![
             (":method", "POST"),
             (":path", &path),
@@ -282,7 +297,7 @@ impl<H: Timer + HttpCalls + Counters + Entropy, W: Workers<H>> Poller<H, W> {
             ("x-ombre-format", &*format),
             ("x-ombre-filter", W::FILTER.name()),
             ("x-ombre-node", self.node.as_str()),
-            ("x-ombre-instance", &self.instance),
+            ("x-ombre-instance", &instance),
             ("x-ombre-sequence", &sequence),
             ("x-ombre-workers", &workers),
             ("x-ombre-applied", &applied),
@@ -302,6 +317,7 @@ impl<H: Timer + HttpCalls + Counters + Entropy, W: Workers<H>> Poller<H, W> {
                 self.workers.is_by_match().then_some("match"),
             ),
             ("x-ombre-crashed", crashed.as_deref()),
+            ("x-ombre-predecessor", predecessor.as_deref()),
         ] {
             headers.extend(value.map(|value| (name, value)));
         }

@@ -153,10 +153,7 @@ impl Context for Root {
             body.ok().flatten().unwrap_or_default()
         };
         with_vm(|vm| vm.outcomes.on_response(&WasmHost, token, &status));
-        with_vm(|vm| {
-            vm.outcomes.prober.on_response(token, &status, &body);
-            vm.outcomes.prober.continue_runs(&WasmHost);
-        });
+        with_vm(|vm| vm.outcomes.on_probed(&WasmHost, token, &status, &body));
         match &mut self.role {
             Role::Poller(poller) => poller.on_response(token, &status, body),
             Role::Entry(candidate) => {

@@ -1,6 +1,7 @@
 //! The wasm workers of this Envoy as the poller sees them: which ones live, and which documents they run.
 
 use ombre_plan::document::{Kind, Revision};
+use ombre_plan::expiry::Lapse;
 use ombre_plan::filter_kind::FilterKind;
 
 use crate::crashes::VmCount;
@@ -9,6 +10,7 @@ use crate::host::{Clock, Queues, SharedMemory};
 use crate::metrics::FilterMetrics;
 use crate::poller::{Workers, WorkersReport};
 use crate::shared_documents;
+use crate::shared_turns;
 use crate::worker_registry::{self, WorkerEntry, WorkerStatus};
 
 /// Workers publish a heartbeat every second. A slow one that is removed registers again.
@@ -90,6 +92,10 @@ impl WorkerSet {
 
 impl<H: SharedMemory + Queues + Clock> Workers<H> for WorkerSet {
     const FILTER: FilterKind = FilterKind::Wasm;
+
+    fn lapse(&mut self, host: &H) {
+        shared_turns::write_lapse(host, Some(&Lapse::default()));
+    }
 
     /// Shared memory keeps it for pollers of later configurations.
     fn instance(&self, host: &H, drawn: u64) -> u64 {

@@ -132,6 +132,7 @@ impl Vm {
             heartbeat.beat(&WasmHost);
         }
         self.outcomes.probe(&WasmHost, worker.probes());
+        self.outcomes.set_leases(worker.leased_shares());
         self.outcomes.set_monitoring(worker.is_monitoring());
         let period = self.report_period();
         self.outcomes.on_tick(&WasmHost, period);
@@ -140,9 +141,9 @@ impl Vm {
 
     /// As [`Recorder::follow_streams`].
     pub(crate) fn follow_streams(&mut self) -> Vec<Box<dyn StreamCloser>> {
-        let checks = self.worker.as_ref().map(Worker::stream_checks);
+        let orders = self.worker.as_ref().map(Worker::stream_orders);
         let recorder = &mut self.outcomes.recorder;
-        recorder.follow_streams(&checks.unwrap_or_default(), WasmHost.now_us())
+        recorder.follow_streams(&orders.unwrap_or_default(), WasmHost.now_us())
     }
 
     pub(crate) fn on_wake(&mut self, queue: u32) {
@@ -202,10 +203,7 @@ impl Vm {
             recorder.on_request_with(naming, &WasmHost, id, counted);
         }
         if let Some(handshake) = worker.take_handshake() {
-            let closer = Box::new(RequestContext(id as u32));
-            self.outcomes
-                .recorder
-                .on_handshake(id, handshake, Some(closer));
+            self.outcomes.recorder.on_handshake(id, handshake);
         }
         if let Some(headers) = worker.take_response() {
             self.responses.keep(id, headers);
@@ -217,6 +215,7 @@ impl Vm {
     pub(crate) fn on_response_headers(&mut self, id: u64) {
         let recorder = &mut self.outcomes.recorder;
         recorder.on_response_head(&WasmHost, id, &mut self.head);
+        recorder.keep_closer(&WasmHost, id, || Some(Box::new(RequestContext(id as u32))));
         self.responses
             .on_response_head(&WasmHost, id, &mut self.head);
         recorder.mark_rescued(&WasmHost);

@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use ombre_plan::active::ApplyError;
 use ombre_plan::document::{DocumentError, Kind, Revision, open};
-use ombre_plan::outcomes::{CountedRequest, Handshake, StreamCheck};
+use ombre_plan::expiry::LeasedShare;
+use ombre_plan::outcomes::{CountedRequest, Handshake, StreamOrders};
 use ombre_plan::probe::Probe;
 use ombre_plan::switches::Switches;
 
@@ -111,6 +112,7 @@ impl<H: EnvoyHost> Worker<H> {
     pub fn on_tick(&mut self, root: u32, has_poller: bool) {
         if has_poller || self.source == DocumentSource::Configuration {
             self.documents.end_freezes();
+            self.documents.follow_lapse();
             let is_frozen = self.documents.has_freezes() && !has_poller;
             self.host
                 .tick_every(if is_frozen { TICK } else { Duration::ZERO });
@@ -210,9 +212,14 @@ impl<H: EnvoyHost> Worker<H> {
         self.documents.active().snapshot().is_monitoring()
     }
 
-    /// The releases that compare streams.
-    pub fn stream_checks(&self) -> Vec<StreamCheck> {
-        self.documents.active().snapshot().stream_checks()
+    /// What releases need of open streams.
+    pub fn stream_orders(&self) -> StreamOrders {
+        self.documents.active().snapshot().stream_orders()
+    }
+
+    /// The shares that expire without a controller.
+    pub fn leased_shares(&self) -> Vec<LeasedShare> {
+        self.documents.active().snapshot().leased_shares()
     }
 
     /// The slots to probe.

@@ -8,10 +8,11 @@ use std::time::Duration;
 use ombre_filter::config::{PollerConfig, Token};
 use ombre_filter::documents::{Inbox, LatestRevisions};
 use ombre_filter::metrics::FilterMetrics;
-use ombre_filter::outcomes::{Prober, Reporter, TICK, Uplink, Uploader};
+use ombre_filter::outcomes::{Leases, Prober, Reporter, TICK, Uplink, Uploader};
 use ombre_filter::poller::{Poller, Workers, WorkersReport};
 use ombre_filter::startup::LONGEST_WAIT;
 use ombre_plan::document::{Kind, Revision};
+use ombre_plan::expiry::Lapse;
 use ombre_plan::filter_kind::FilterKind;
 
 use crate::config::{BootstrapConfig, ModuleConfigError};
@@ -31,6 +32,7 @@ pub(crate) struct Bootstrap<H> {
 struct Running<H> {
     role: Role<H>,
     prober: Prober,
+    leases: Leases,
     reporter: Reporter,
     uploader: Uploader,
     uplink: Uplink,
@@ -99,6 +101,7 @@ impl<H: BootstrapHost> Bootstrap<H> {
             uploader: Uploader::new(role.host()),
             role,
             prober: Prober::default(),
+            leases: Leases::default(),
             reporter,
             uplink,
             startup: Startup::Loading,
@@ -130,6 +133,7 @@ impl<H: BootstrapHost> Bootstrap<H> {
     pub(crate) fn on_response(&self, token: u32, status: &[u8], body: impl Fn() -> Vec<u8>) {
         self.with_running(|running| {
             let host = running.role.host();
+            running.leases.prober.on_response(token, status, &body);
             running.prober.on_response(token, status, &body);
             running.prober.continue_runs(host);
             running.uploader.on_response(host, token, status);
@@ -177,9 +181,16 @@ impl<H: BootstrapHost> Running<H> {
 
     fn report(&mut self) {
         let (period, host) = (self.report_period(), self.role.host());
-        outcomes::follow_streams(&process::stream_checks(), host.now_us());
-        outcomes::collect(self.reporter.open(), host.now_us(), period.is_some());
+        outcomes::follow_streams(&process::stream_orders(), host.now_us());
+        let counted = outcomes::collect(host.now_us(), period.is_some());
+        self.reporter.open().merge(&counted);
         if let Some(period) = period {
+            let (before, shares) = (process::lapse(), process::leased_shares());
+            let state = (before.as_ref(), self.reporter.take_renewal());
+            let after = self.leases.on_tick(host, state, &shares, &counted);
+            if after != before {
+                process::set_lapse(after);
+            }
             self.prober
                 .on_tick(host, &process::probes(), self.reporter.open());
             self.reporter.set_monitoring(process::is_monitoring());
@@ -248,6 +259,13 @@ impl<H: BootstrapHost> Workers<H> for WorkerThreads {
         }
         self.plan
             .change(|documents| documents.apply_newer(self, &metrics.on(host)));
+    }
+
+    fn lapse(&mut self, host: &H) {
+        // Without reports, nothing would renew them.
+        if host.tells_endings() {
+            process::set_lapse(Some(Lapse::default()));
+        }
     }
 
     fn report(&mut self, host: &H) -> WorkersReport {

@@ -110,7 +110,7 @@ impl ModuleFilter {
                 outcomes::record(|recorder| recorder.on_request(host, host.id(), counted));
             }
             if let Some(handshake) = buffers.take_handshake() {
-                outcomes::record(|it| it.on_handshake(host.id(), handshake, host.closer()));
+                outcomes::record(|it| it.on_handshake(host.id(), handshake));
             }
             let headers = buffers.take_response();
             Self::with_responses(|responses| {

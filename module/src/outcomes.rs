@@ -9,7 +9,7 @@ use ombre_filter::host::Clock;
 use ombre_filter::outcomes::{Recorder, ThreadState};
 use ombre_plan::experiments::Observations;
 use ombre_plan::monitoring::FlowId;
-use ombre_plan::outcomes::{Batch, StreamCheck};
+use ombre_plan::outcomes::{Batch, StreamOrders};
 use ombre_plan::protection::{Passage, Protection, SharedState, StateStore};
 
 static RECORDERS: Mutex<Vec<Arc<Mutex<Recorder>>>> = Mutex::new(Vec::new());
@@ -75,21 +75,23 @@ pub(crate) fn record(call: impl FnOnce(&mut Recorder)) {
     }
 }
 
-/// Moves what all threads have counted into `sum`.
-pub(crate) fn collect(sum: &mut Batch, now_us: u64, is_ticking: bool) {
+/// Takes what all threads have counted.
+pub(crate) fn collect(now_us: u64, is_ticking: bool) -> Batch {
+    let mut sum = Batch::default();
     for recorder in lock(&RECORDERS).iter() {
         lock(recorder).heartbeat(is_ticking.then_some(now_us));
         // The lock ends before the merge, so that no request waits for that.
         let counted = lock(recorder).take(now_us);
         sum.merge(&counted);
-        lock(recorder).note_open(sum, now_us);
+        lock(recorder).note_open(&mut sum, now_us);
     }
+    sum
 }
 
 /// As [`Recorder::follow_streams`], for all threads.
-pub(crate) fn follow_streams(checks: &[StreamCheck], now_us: u64) {
+pub(crate) fn follow_streams(orders: &StreamOrders, now_us: u64) {
     for recorder in lock(&RECORDERS).iter() {
-        let closed = lock(recorder).follow_streams(checks, now_us);
+        let closed = lock(recorder).follow_streams(orders, now_us);
         closed.into_iter().for_each(|stream| stream.close());
     }
 }

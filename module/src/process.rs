@@ -9,9 +9,11 @@ use std::time::Duration;
 use std::{io, thread};
 
 use ombre_filter::config;
+use ombre_filter::documents::{ActiveDocuments, TurnRecord};
 use ombre_plan::active::PlanSnapshot;
 use ombre_plan::document::Revision;
-use ombre_plan::outcomes::StreamCheck;
+use ombre_plan::expiry::{Lapse, LeasedShare};
+use ombre_plan::outcomes::StreamOrders;
 use ombre_plan::probe::Probe;
 use ombre_plan::switches::Switches;
 
@@ -83,13 +85,38 @@ pub(crate) fn report_period() -> Option<Duration> {
         .min()
 }
 
-/// The releases that compare streams.
-pub(crate) fn stream_checks() -> Vec<StreamCheck> {
+/// What releases need of open streams.
+pub(crate) fn stream_orders() -> StreamOrders {
+    let mut all = StreamOrders::default();
+    for plan in plans().by_source.values().filter_map(Weak::upgrade) {
+        let StreamOrders { checks, refused } = plan.read(PlanSnapshot::stream_orders);
+        all.checks.extend(checks);
+        all.refused.extend(refused);
+    }
+    all
+}
+
+/// The shares that expire without a controller.
+pub(crate) fn leased_shares() -> Vec<LeasedShare> {
     let plans = plans();
     let plans = plans.by_source.values().filter_map(Weak::upgrade);
     plans
-        .flat_map(|plan| plan.read(PlanSnapshot::stream_checks))
+        .flat_map(|plan| plan.read(PlanSnapshot::leased_shares))
         .collect()
+}
+
+/// `None` while the leases on those hold.
+pub(crate) fn lapse() -> Option<Lapse> {
+    plans().turns.lapse()
+}
+
+/// Sends the users of expired shares to the stable version, or back.
+pub(crate) fn set_lapse(lapse: Option<Lapse>) {
+    let plans = plans();
+    plans.turns.lapse.store(lapse.map(Arc::new));
+    for plan in plans.by_source.values().filter_map(Weak::upgrade) {
+        plan.change(ActiveDocuments::follow_lapse);
+    }
 }
 
 /// Whether any plan monitors a service.

@@ -3,10 +3,11 @@
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use arc_swap::ArcSwap;
+use arc_swap::{ArcSwap, ArcSwapOption};
 use ombre_filter::documents::{ActiveDocuments, LatestRevisions, TurnRecord};
 use ombre_filter::host::Clock;
 use ombre_plan::active::PlanSnapshot;
+use ombre_plan::expiry::Lapse;
 use ombre_plan::switches::Switches;
 use ombre_plan::turns::Turns;
 
@@ -19,9 +20,12 @@ pub(crate) struct SharedPlan {
     writer: Mutex<PlanWriter>,
 }
 
-/// The fail-backs that this Envoy has seen. Clones share them.
+/// The fail-backs that this Envoy has seen, and the state of its leases. Clones share them.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct ProcessTurns(Arc<Mutex<Turns>>);
+pub(crate) struct ProcessTurns {
+    turns: Arc<Mutex<Turns>>,
+    pub(crate) lapse: Arc<ArcSwapOption<Lapse>>,
+}
 
 type Documents = ActiveDocuments<ProcessTurns>;
 
@@ -111,8 +115,12 @@ impl Clock for ProcessTurns {
 
 impl TurnRecord for ProcessTurns {
     fn update_turns(&self, mut change: impl FnMut(&mut Turns) -> bool) -> (Turns, bool) {
-        let mut turns = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut turns = self.turns.lock().unwrap_or_else(PoisonError::into_inner);
         let result = change(&mut turns);
         (turns.clone(), result)
+    }
+
+    fn lapse(&self) -> Option<Lapse> {
+        self.lapse.load().as_deref().cloned()
     }
 }

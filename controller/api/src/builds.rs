@@ -105,6 +105,12 @@ pub struct BuildsStatus {
     /// Whether the slot is unready because its response shows another build than the one that was deployed.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub stale_build: bool,
+    /// Whether the slot refuses more calls of the default probe than the other slot, so that it is still starting.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub starting: bool,
+    /// Whether the streams of a build that has just been rolled back are still open.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub closing_streams: bool,
     /// The jobs that have not ended, in order of arrival. Controllers before 0.4.0 send none.
     #[serde(default)]
     pub jobs: Option<Vec<JobView>>,
@@ -197,6 +203,8 @@ impl From<BuildsView> for BuildsStatus {
             unready_envoys: Vec::new(),
             partly_ready: false,
             stale_build: false,
+            starting: false,
+            closing_streams: false,
             jobs: None,
             release_seconds: None,
             warnings: Vec::new(),

@@ -289,6 +289,12 @@ pub struct ExperimentCommand {
     pub reason: String,
     /// The person who decides, when that is another one than the principal.
     pub actor: Option<String>,
+    /// The state in which the experiment must be. In another one the answer is 409.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub if_state: Option<ExperimentState>,
+    /// The groups that must be the only stopped ones.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub if_stopped: Option<Vec<String>>,
 }
 
 /// What can be done to an experiment.

@@ -34,6 +34,9 @@ pub struct CommandRequest {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<f64>)]
     pub if_weight: Option<Share>,
+    /// With `set_weight`: give users to a build that has failed.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub force: bool,
     /// With `"approve"`: open this gate by hand.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub gate: Option<String>,

@@ -45,9 +45,32 @@ test("an operator releases, retries and undoes a build", async ({ demo, page }) 
   await expect.poll(served).toBe("v2");
   await expectAccessible(page);
 
-  await act(page, "Undo release", "from green to blue");
+  // Another operator is faster.
+  await button(page, "Undo release").click();
+  await expect(page.getByRole("dialog")).toContainText("from build 1.4.2 on green to blue");
+  await demo.api("services/cart/builds", { command: "undo", reason: "errors" }, "alice");
+  await confirm(page);
+  await expect(page.locator("dialog")).toHaveCount(0);
+  await expect(builds).toContainText("blue is stable");
   await expect(region(page, "Recent releases")).toContainText("1.4.2undone");
+  await expect(button(page, "Undo release")).toHaveCount(0);
   await expect.poll(served).toBe("v1");
+});
+
+test("a pause and a rollback apply although the ramp has moved", async ({ demo, page }) => {
+  await demo.start();
+  await signIn(page, `${demo.address()}/#/release/shop`, "bob");
+  await expect(status(page, "Phase")).toHaveText("held");
+  await demo.command("shop", "promote");
+  for (const [verb, phase] of [
+    ["Pause", "paused"],
+    ["Roll back", "rolled back"],
+  ] as const) {
+    await button(page, verb).click();
+    await demo.command("shop", verb === "Pause" ? "promote" : { set_weight: 60 });
+    await confirm(page);
+    await expect(status(page, "Phase")).toContainText(phase);
+  }
 });
 
 test("an operator sees the jobs, and cancels one whose deployment hangs", async ({ demo, page }) => {
@@ -84,7 +107,7 @@ test("a held build leads with what is wrong, and idle services count as stable",
     await route.fulfill({ json: { ...fleet, slots: [{ service: "cart", usage: "free", text: "v1 is stable" }] } });
   });
   await signIn(page, demo.address(), "bob");
-  await expect(page.getByRole("button", { name: /^2 .*Stable/ })).toBeVisible();
+  await expect(page.getByRole("button", { name: /^1 .*Stable/ })).toBeVisible();
   await open(page, "shop");
   await expect(status(page, "Phase").locator(".warn")).toHaveText("on hold");
   await expect(commands(page)).toHaveText(["Accept", "Roll back"]);
@@ -126,6 +149,9 @@ test("a build is one release, with its stages and endpoints", async ({ demo, pag
   await release("home");
   await expect(steps.locator("[aria-current] b")).toHaveText("Home");
   await expect(region(page, "Recent releases").locator("tbody tr")).toHaveText([/^r2on canary/]);
+  await button(page, "Roll back").click();
+  await expect(page.getByRole("dialog")).toContainText(/Not possible now: Both slots run the new build.*--undo/i);
+  await page.keyboard.press("Escape");
 
   const path = "GET /<img src=x>/**b**";
   await page.route("**/v1/services/cart/endpoints", async (route) => {

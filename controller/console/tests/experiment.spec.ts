@@ -66,6 +66,13 @@ test("an experiment shows its winner, and an operator ships it", async ({ demo, 
 
   await button(page, "Ship").click();
   await expect(page.getByRole("dialog").getByLabel("Group")).toHaveValue("green");
+  await demo.api(`${RESULTS}/commands`, { command: "stop", group: "green", reason: "complaints" }, "alice");
+  await confirm(page, REASON);
+  await expect(page.getByRole("dialog")).toContainText("your command was not applied");
+  await page.keyboard.press("Escape");
+  await expect(status(page, "State")).toHaveText("stopped");
+  await expect(region(page, "Verdict")).toContainText("green wins");
+  await button(page, "Ship").click();
   await confirm(page, REASON);
   await expect(status(page, "State")).toHaveText("shipped");
   await expect(setup).toContainText(/now 0%.*now 100%/);

@@ -22,6 +22,8 @@ const SOCKET_OF_OWNER: u32 = 0o600;
 const FILE_OF_GROUP: u32 = 0o640;
 /// The next [`LAST_KNOWN_FILE`], while it is written.
 const DRAFT: &str = "last-known.new";
+/// Keeps the last-known documents, which have the policy's tokens, out of Git.
+const IGNORE: &str = ".gitignore";
 
 /// A folder for sockets, locked for this process.
 #[derive(Clone, Debug)]
@@ -84,12 +86,17 @@ impl SocketFolder {
         for entry in fs::read_dir(path).map_err(failed)? {
             let entry = entry.map_err(failed)?;
             let (name, kind) = (entry.file_name(), entry.file_type().map_err(failed)?);
-            let is_own = kind.is_file() && (name == LAST_KNOWN_FILE || name == DRAFT);
+            let is_own = kind.is_file()
+                && [LAST_KNOWN_FILE, DRAFT, IGNORE]
+                    .iter()
+                    .any(|it| name == *it);
             if !kind.is_socket() && !is_own {
                 return Err(SocketError::Shared(path.to_owned()));
             }
         }
         let folder = Self::locked(path, SOCKET_OF_GROUP, group)?;
+        // A full disk must not keep Envoys from their controller.
+        drop(fs::write(path.join(IGNORE), "*\n"));
         if let Some(group) = group {
             chown(path, None, Some(group)).map_err(failed)?;
         }

@@ -53,6 +53,7 @@ pub async fn post(
         reason,
         if_phase,
         if_weight,
+        force,
         gate,
         id,
     } = body::json(body, "a command")?;
@@ -70,6 +71,7 @@ pub async fn post(
         expected: Expected {
             phase: if_phase,
             share: if_weight,
+            is_unfailed: !force,
         },
         gate,
         key,
@@ -187,6 +189,7 @@ const fn result(done: &Result<(), CommandError>) -> CommandResult {
             | CommandError::Refused(_)
             | CommandError::PeerRefused(..)
             | CommandError::Unrouted(_)
+            | CommandError::Returning(_)
             | CommandError::Repeated(_),
         ) => CommandResult::Refused,
         Err(CommandError::Store(_) | CommandError::Stopped) => CommandResult::Failed,

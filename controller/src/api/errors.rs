@@ -166,6 +166,7 @@ impl From<CommandError> for ApiError {
             CommandError::Refused(_)
             | CommandError::PeerRefused(..)
             | CommandError::Unrouted(_)
+            | CommandError::Returning(_)
             | CommandError::Repeated(_) => StatusCode::CONFLICT,
             CommandError::Store(_) | CommandError::Stopped => StatusCode::SERVICE_UNAVAILABLE,
         };

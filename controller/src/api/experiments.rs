@@ -1,10 +1,11 @@
 //! `/v1/experiments` and the routes of one experiment: its results, and commands to it.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use axum::body::Bytes;
 use axum::extract::rejection::BytesRejection;
-use axum::extract::{Path, State};
+use axum::extract::{Path, RawQuery, State};
 use axum::http::{StatusCode, header};
 use axum::response::IntoResponse;
 use axum::{Extension, Json};
@@ -43,14 +44,22 @@ pub(super) async fn list(
 /// `GET /v1/services/{service}/experiments/{experiment}`: analyzes everything that is stored now. A removed experiment
 /// has its last results.
 #[utoipa::path(get, path = "/v1/services/{service}/experiments/{experiment}", operation_id = "experiment_results", tag = "experiments",
-    params(("service" = String, Path), ("experiment" = String, Path)),
+    params(("service" = String, Path), ("experiment" = String, Path), ("previous" = Option<bool>, Query, description = "the last experiment that had this name before")),
     responses((status = 200, description = "returns the results of an experiment", body = ExperimentResults), NotFound, Conflict, Unavailable))]
 pub(super) async fn results(
     State(app): State<App>,
     Extension(principal): Extension<Arc<Principal>>,
     Path(names): Path<(String, String)>,
+    RawQuery(query): RawQuery,
 ) -> Result<Json<ExperimentResults>, ApiError> {
-    match find(&app, &principal, &names) {
+    let found = find(&app, &principal, &names).and_then(|spec| match query.as_deref() {
+        Some("previous=true") => Err(ApiError::new(
+            StatusCode::NOT_FOUND,
+            format!("no earlier experiment was named `{}`", spec.name),
+        )),
+        _ => Ok(spec),
+    });
+    match found {
         Ok(spec) => Ok(Json(app.experiments.results(&app.publisher, &spec).await?)),
         Err(error) if error.status() == 404 && is_name(&names.0) && is_name(&names.1) => {
             let read = move || app.experiments.archived(&app.publisher, &names.0, &names.1);
@@ -68,8 +77,9 @@ pub(super) async fn as_csv(
     app: State<App>,
     principal: Extension<Arc<Principal>>,
     names: Path<(String, String)>,
+    query: RawQuery,
 ) -> Result<impl IntoResponse, ApiError> {
-    let Json(found) = results(app, principal, names).await?;
+    let Json(found) = results(app, principal, names, query).await?;
     Ok((
         [(header::CONTENT_TYPE, "text/csv; charset=utf-8")],
         csv::text(&found),
@@ -109,6 +119,7 @@ async fn carry_out(
 ) -> Result<(), ApiError> {
     let actor = signature(principal, given.actor.as_deref(), &given.reason)?;
     let spec = find(app, principal, names)?;
+    check_precondition(&given, &app.experiments.summary(&spec))?;
     // A stop must work while the store of experiments does not, so it takes the last verdict.
     let verdict = match (given.command, &given.group) {
         (ExperimentAction::Ship, None) => {
@@ -120,7 +131,15 @@ async fn carry_out(
         }
         _ => app.experiments.summary(&spec).verdict,
     };
+    let is_named = given.group.is_some();
     let change = intervention(given.command, given.group, verdict.as_ref())?;
+    if let Intervention::Ship(winner) = &change
+        && spec.interventions.stopped_groups.contains_key(winner)
+        && !is_named
+    {
+        let detail = format!("the winner `{winner}` has been stopped: name it to ship it anyway");
+        return Err(ApiError::new(StatusCode::CONFLICT, detail));
+    }
     let by = Signature {
         actor: Some(actor),
         reason: given.reason,
@@ -130,6 +149,25 @@ async fn carry_out(
     let done =
         spawn_blocking(move || intervene((&publisher, &events), &spec, (change, by), verdict));
     done.await?.map_err(|error| refusal(&names.1, &error))
+}
+
+/// Of two operators who decide at the same time, the later one is refused.
+fn check_precondition(given: &ExperimentCommand, now: &Experiment) -> Result<(), ApiError> {
+    let stopped = now.groups.iter().filter(|it| it.stopped).map(|it| &it.name);
+    let stopped = BTreeSet::from_iter(stopped);
+    let fits = given.if_state.is_none_or(|it| it == now.state)
+        && given
+            .if_stopped
+            .iter()
+            .all(|it| BTreeSet::from_iter(it) == stopped);
+    let detail = || {
+        format!(
+            "experiment `{}` has changed, and is {}: your command was not applied",
+            now.name, now.text
+        )
+    };
+    fits.then_some(())
+        .ok_or_else(|| ApiError::new(StatusCode::CONFLICT, detail()))
 }
 
 fn intervention(
@@ -174,7 +212,7 @@ fn refusal(experiment: &str, error: &InterveneError) -> ApiError {
         InterveneError::Refused(InterventionError::AlreadyDone(_)) => {
             with(StatusCode::CONFLICT).with_code(ErrorCode::AlreadyDone)
         }
-        InterveneError::Refused(_) => with(StatusCode::CONFLICT),
+        InterveneError::Refused(_) | InterveneError::Changed => with(StatusCode::CONFLICT),
         InterveneError::Store(_) => with(StatusCode::SERVICE_UNAVAILABLE),
     }
 }

@@ -18,6 +18,7 @@ use crate::access::Principal;
 use crate::logging::LogLimit;
 use crate::metrics::ReportResult;
 use crate::schemas;
+use crate::store::Role;
 
 /// Refused reports, which their Envoys repeat.
 static REFUSED: LogLimit = LogLimit::new();
@@ -25,7 +26,7 @@ static REFUSED: LogLimit = LogLimit::new();
 /// `POST /v1/delivery/outcomes`. A report that is repeated counts once.
 #[utoipa::path(post, path = "/v1/delivery/outcomes", operation_id = "report_outcomes", tag = "delivery",
     request_body(content = inline(schemas::Document), content_type = "application/vnd.ombre.outcomes"),
-    responses((status = 204, description = "accepts a filter's report of request outcomes"), Invalid, Forbidden))]
+    responses((status = 204, description = "accepts a filter's report of request outcomes, and renews the leases on its shares"), (status = 202, description = "accepts it while no controller can roll a build back"), Invalid, Forbidden))]
 pub async fn post(
     State(app): State<App>,
     peer: Option<Extension<Peer>>,
@@ -38,7 +39,19 @@ pub async fn post(
         Err(_) => ReportResult::Refused,
     };
     app.metrics.reports(result).inc();
-    kept.map(|()| StatusCode::NO_CONTENT)
+    kept.map(|()| match can_roll_back(&app) {
+        true => StatusCode::NO_CONTENT,
+        false => StatusCode::ACCEPTED,
+    })
+}
+
+/// Whether a leader reads this report, and can store what it decides.
+fn can_roll_back(app: &App) -> bool {
+    match app.store.role() {
+        Role::Follower => true,
+        Role::Isolated => false,
+        Role::Standalone | Role::Leader => app.store.error().is_none(),
+    }
 }
 
 async fn keep(

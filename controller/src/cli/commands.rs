@@ -54,6 +54,9 @@ pub struct CommandArgs {
     /// The gate that `approve` opens.
     #[arg(skip)]
     pub gate: Option<String>,
+    /// Whether `set-weight` may give users to a build that has failed.
+    #[arg(skip)]
+    pub overrules_failure: bool,
 }
 
 /// `ombre approve`.
@@ -128,6 +131,9 @@ pub struct SetWeightArgs {
     /// The candidate's share in percent, with at most three decimals.
     #[arg(value_parser = share)]
     pub weight: Share,
+    /// Give users to a build that has failed.
+    #[arg(long)]
+    pub force: bool,
 }
 
 /// `ombre promote`. Of two persons who promote the same step at the same time, one is refused.
@@ -150,6 +156,15 @@ pub fn approve(args: &ApproveArgs, output: OutputFormat) -> anyhow::Result<Ended
         ..args.command.clone()
     };
     run(&command, Command::Approve, output)
+}
+
+/// `ombre set-weight`.
+pub fn set_weight(args: &SetWeightArgs, output: OutputFormat) -> anyhow::Result<Ended> {
+    let command = CommandArgs {
+        overrules_failure: args.force,
+        ..args.command.clone()
+    };
+    run(&command, Command::SetWeight(args.weight), output)
 }
 
 /// `ombre pause`.
@@ -328,6 +343,7 @@ fn send(
         reason: args.by.reason.clone(),
         if_phase: args.if_phase.or(found.as_ref().map(|found| found.phase)),
         if_weight: args.if_weight.or(found.map(|found| found.share)),
+        force: args.overrules_failure,
         gate: args.gate.clone(),
         id: args.id.clone(),
     };

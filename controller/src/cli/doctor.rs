@@ -181,6 +181,7 @@ fn controller(args: &DoctorArgs, checkup: &mut Checkup) -> (Known, Vec<ServiceAp
     if connected.is_empty() {
         checkup.mend.push(NO_ENVOY.to_owned());
     }
+    checkup.notes.extend(shared_ids(&connected));
     checkup.mend.extend(clocks::of_controller(&status));
     if checkup.mend.len() == before {
         let version = escaped(&status.version);
@@ -261,4 +262,16 @@ fn known(services: Vec<Service>, releases: &Services, read: Vec<String>) -> Know
         has_shadow: states.any(|state| state.phase.shadow > 0.0),
         read,
     }
+}
+
+/// The old process of a hot restart has the same ID too, but only while it drains.
+fn shared_ids(connected: &[String]) -> impl Iterator<Item = String> {
+    let shared = connected.chunk_by(|one, other| one == other);
+    shared.filter_map(|names| {
+        let id = escaped(names.get(1)?);
+        Some(format!(
+            "{} Envoys have the `node.id` `{id}`: unless this is a hot restart, give each its own with Envoy's `--service-node`, so that messages can tell them apart, and no deployment waits for one that has restarted",
+            names.len()
+        ))
+    })
 }

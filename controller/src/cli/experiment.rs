@@ -6,6 +6,7 @@ mod report;
 use anyhow::ensure;
 use ombre_api::experiments::{
     Experiment, ExperimentAction, ExperimentCommand, ExperimentList, ExperimentResults,
+    ExperimentState,
 };
 use ombre_api::views::Whole;
 use ombre_language::policy::is_name;
@@ -63,6 +64,9 @@ pub struct ResultsArgs {
     /// Print CSV, with one row per goal and group.
     #[arg(long, conflicts_with = "output")]
     pub csv: bool,
+    /// Show the last experiment that had this name before, with other groups or another salt.
+    #[arg(long)]
+    pub previous: bool,
 }
 
 /// `ombre experiment stop` and `ship`.
@@ -71,6 +75,9 @@ pub struct GroupArgs {
     /// The experiment.
     #[command(flatten)]
     pub of: ExperimentName,
+    /// Run only if the experiment is in this state, such as `running`.
+    #[arg(long, value_name = "STATE", value_parser = state)]
+    pub if_state: Option<ExperimentState>,
     /// The group to stop or ship.
     pub group: Option<String>,
     /// Who decides, and why.
@@ -107,11 +114,17 @@ pub fn run(args: &ExperimentArgs, output: OutputFormat) -> anyhow::Result<()> {
         }
         ExperimentSubcommand::Resume(args) => (&args.of, ExperimentAction::Resume, &None, &args.by),
     };
+    let if_state = match &args.subcommand {
+        ExperimentSubcommand::Stop(args) | ExperimentSubcommand::Ship(args) => args.if_state,
+        _ => None,
+    };
     let command = ExperimentCommand {
         command,
         group: group.clone(),
         reason: by.reason.clone(),
         actor: Some(by.actor()),
+        if_state,
+        if_stopped: None,
     };
     let client = ControllerClient::new(&of.at)?;
     let mut answer: Whole<Experiment> = typed(client.post(&of.path("/commands")?, &command))?;
@@ -127,11 +140,16 @@ pub fn run(args: &ExperimentArgs, output: OutputFormat) -> anyhow::Result<()> {
 
 fn results(args: &ResultsArgs, output: OutputFormat) -> anyhow::Result<()> {
     let client = ControllerClient::new(&args.of.at)?;
-    let results: Whole<ExperimentResults> = typed(client.get(&args.of.path("")?))?;
+    let query = if args.previous { "?previous=true" } else { "" };
+    let results: Whole<ExperimentResults> = typed(client.get(&(args.of.path("")? + query)))?;
     match args.csv {
         true => output.print_raw(&results, &csv::text(&results)),
         false => output.print(&results, report::results(&results)),
     }
+}
+
+fn state(text: &str) -> Result<ExperimentState, serde_json::Error> {
+    serde_json::from_value(text.into())
 }
 
 impl ExperimentName {

@@ -37,7 +37,7 @@ pub(super) fn run(args: &ReleaseArgs, output: OutputFormat) -> anyhow::Result<En
     result.or_else(|error| {
         if let Some(Interrupted(signal)) = error.downcast_ref() {
             output.warn(format_args!(
-                "interrupted: a release that has started continues, but nothing deploys it further. See `ombre status {}`, and run this command again to finish it",
+                "interrupted: a build that has users keeps them, but nothing deploys it further. See `ombre status {}`, and run this command again to finish it",
                 args.service
             ));
             process::exit(exit_code(signal.as_raw()));

@@ -357,7 +357,7 @@ impl<'a> Wanted<'a> {
             }
             (PhaseName::Stable, Share::FULL) => format!("is stable at {share}, serving all users of its rollout"),
             (PhaseName::FailedBack, _) => "was rolled back".to_owned(),
-            _ => format!("is {phase} at {share}"),
+            _ => format!("is {} at {share}", phase.shown(*share)),
         };
         let mut text = match ended {
             Ended::TimeUp

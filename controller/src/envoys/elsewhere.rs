@@ -32,7 +32,10 @@ struct ReportedEnvoy {
     filter: Option<FilterKind>,
     rejected: Option<u64>,
     left: bool,
+    /// Only controllers before 0.8.0 read it.
     replaced: bool,
+    #[serde(default)]
+    predecessor: Option<String>,
     confirmed: bool,
     format: Option<u8>,
     xds: Option<XdsStatus>,
@@ -128,7 +131,6 @@ impl Envoys {
             }
         }
         drop(reports);
-        mark_replaced(&mut joined);
         joined.into_values().collect()
     }
 }
@@ -152,6 +154,7 @@ impl ReportedEnvoy {
             rejected: envoy.rejected,
             left: envoy.left,
             replaced: envoy.replaced,
+            predecessor: envoy.predecessor.clone(),
             confirmed: envoy.confirmed,
             format: envoy.format,
             xds: envoy.xds,
@@ -178,7 +181,7 @@ impl ReportedEnvoy {
             first_seen: before(self.ages.first_seen),
             last_seen,
             left: self.left,
-            replaced: self.replaced,
+            predecessor: self.predecessor.clone(),
             xds: self.xds.clone(),
             entry: self.entry.clone(),
             format: self.format,
@@ -211,22 +214,6 @@ impl Envoy {
         self.received.policy = self.received.policy.max(older.received.policy);
         self.received.decisions = self.received.decisions.max(older.received.decisions);
         self.xds = self.xds.take().or(older.xds);
-    }
-}
-
-/// Marks the processes that left before another one of the same name came, perhaps to another controller.
-fn mark_replaced(envoys: &mut BTreeMap<EnvoyId, Envoy>) {
-    let mut newest: BTreeMap<String, Instant> = BTreeMap::new();
-    for envoy in envoys.values().filter(|envoy| !envoy.is_missing) {
-        let first_seen = newest
-            .entry(envoy.id.name.clone())
-            .or_insert(envoy.first_seen);
-        *first_seen = envoy.first_seen.max(*first_seen);
-    }
-    for (id, envoy) in envoys {
-        let is_gone = envoy.left || envoy.is_missing;
-        let newest = newest.get(&id.name);
-        envoy.replaced |= is_gone && newest.is_some_and(|newest| *newest > envoy.last_seen);
     }
 }
 

@@ -33,6 +33,9 @@ impl Envoy {
         self.predates_chains = !headers.contains_key("x-ombre-chains");
         self.predates_members = !headers.contains_key("x-ombre-members");
         self.predates_route_apis = !headers.contains_key("x-ombre-route-apis");
+        if let Some(instance) = header("x-ombre-predecessor") {
+            self.predecessor = Some(instance.to_owned());
+        }
         self.filter = header("x-ombre-filter").unwrap_or("wasm").parse().ok();
     }
 }

@@ -17,21 +17,26 @@ const AWAY: Duration = Duration::from_secs(15);
 /// default cluster.
 const FIRST_POLICY: Duration = Duration::from_secs(15);
 
-/// The old process of a hot restart exits within this time: Envoy's default `--parent-shutdown-time-s`, and a minute.
-const HOT_RESTART: Duration = Duration::from_secs(16 * 60);
-
 /// The time in which an Envoy whose poll has ended sends the next one.
 const BETWEEN_POLLS: Duration = Duration::from_millis(500);
 
-/// Takes the Envoys with one `node.id`, and marks those that have left soon after the newest one came.
-pub(super) fn mark_hot_restarted(envoys: &mut [Envoy]) {
-    let serving = envoys.iter().filter(|it| it.presence == Presence::Serving);
-    let Some(successor) = serving.map(|it| it.first_seen).max() else {
-        return;
-    };
-    for old in envoys.iter_mut().filter(|it| it.presence == Presence::Left) {
-        let overlap = old.last_seen.checked_duration_since(successor);
-        old.replaced |= old.first_seen < successor && overlap.is_some_and(|it| it <= HOT_RESTART);
+/// Takes the Envoys with one `node.id`, and marks those that are known to have ended. One that has closed its connections
+/// may only be cut off.
+pub(super) fn mark_replaced(envoys: &mut [Envoy], now: Instant) {
+    let replaced = Vec::from_iter(envoys.iter().map(|old| {
+        let others = envoys.iter().filter(|it| it.id != old.id && !it.is_missing);
+        let is_parent = |it: &Envoy| it.predecessor.is_some() && it.predecessor == old.id.instance;
+        let is_hot_restarted = old.left && old.away(now) >= AWAY && others.clone().any(is_parent);
+        // While several Envoys share the ID, a new process may be the restart of any of them.
+        let was_alone = || {
+            let mut namesakes = others.clone().filter(|it| !is_parent(it));
+            !namesakes.any(|it| (it.first_seen..=it.last_seen).contains(&old.last_seen))
+        };
+        let has_successor = others.clone().any(|it| it.first_seen > old.last_seen);
+        is_hot_restarted || has_successor && (old.is_missing || old.left && was_alone())
+    }));
+    for (envoy, replaced) in envoys.iter_mut().zip(replaced) {
+        envoy.replaced = replaced;
     }
 }
 

@@ -62,28 +62,41 @@ fn headers(name: &str, applied: &str) -> HeaderMap {
 }
 
 #[test]
-fn old_process_of_a_hot_restart_is_replaced_once_it_has_left() {
-    for (name, presence, last_seen, successor_came, is_replaced) in [
-        ("a hot restart", Presence::Left, 130, 100, true),
-        ("it may reconnect", Presence::Serving, 130, 100, false),
-        ("it may be cut off", Presence::Silent, 130, 100, false),
+fn process_that_has_left_is_replaced_only_on_evidence() {
+    let process = |instance: &str, first_seen, last_seen, predecessor: Option<&str>| {
+        let id = EnvoyId {
+            instance: Some(instance.to_owned()),
+            ..EnvoyId::named("e1")
+        };
+        Envoy {
+            last_seen: at(last_seen),
+            predecessor: predecessor.map(str::to_owned),
+            ..Envoy::new(id, at(first_seen))
+        }
+    };
+    let namesake = || process("b", 100, 200, None);
+    for (name, others, is_replaced) in [
         (
-            "both have served for long",
-            Presence::Left,
-            2000,
-            100,
+            "a hot restart",
+            vec![process("b", 100, 200, Some("a"))],
+            true,
+        ),
+        ("another's", vec![process("b", 100, 200, Some("z"))], false),
+        ("a second Envoy", vec![namesake()], false),
+        ("a restart", vec![process("b", 140, 200, None)], true),
+        (
+            "a third Envoy",
+            vec![namesake(), process("c", 140, 200, None)],
             false,
         ),
-        ("the other one is older", Presence::Left, 130, 0, false),
     ] {
         let old = Envoy {
-            presence,
-            last_seen: at(last_seen),
-            ..Envoy::new(EnvoyId::named("e1"), at(10))
+            left: true,
+            ..process("a", 10, 130, None)
         };
-        let mut envoys = [old, Envoy::new(EnvoyId::named("e1"), at(successor_came))];
-        presence::mark_hot_restarted(&mut envoys);
-        assert_eq!(envoys.map(|it| it.replaced), [is_replaced, false], "{name}");
+        let mut envoys = [vec![old], others].concat();
+        presence::mark_replaced(&mut envoys, at(200));
+        assert_eq!(envoys[0].replaced, is_replaced, "{name}");
     }
 }
 
@@ -196,18 +209,9 @@ fn envoys_with_one_node_id_are_distinguished() {
     let expected = [is("a", Presence::Serving), is("b", Presence::Serving)];
     assert_eq!(shown(), expected, "it may be cut off");
     let c = poll(&process("c", "0/0"));
-    let expected = [
-        is("a", Presence::Left),
-        is("b", Presence::Serving),
-        is("c", Presence::Serving),
-    ];
-    assert_eq!(shown(), expected, "started again");
+    let expected = ["a", "b", "c"].map(|it| is(it, Presence::Serving));
+    assert_eq!(shown(), expected, "the new one may be a third Envoy");
     drop(b);
-    let expected = [
-        is("a", Presence::Left),
-        is("b", Presence::Serving),
-        is("c", Presence::Serving),
-    ];
     assert_eq!(shown(), expected, "one that left later may be cut off");
     let back = poll(&process("a", "1/200"));
     assert_eq!(shown()[0], is("a", Presence::Serving), "it had not ended");

@@ -93,7 +93,7 @@ impl Envoy {
     pub(super) fn put_beside(&mut self, found: &Self) {
         let xds = found.xds.as_ref();
         if xds.is_some_and(|xds| !xds.streams.is_empty()) {
-            (self.last_seen, self.left, self.replaced) = (found.last_seen, false, false);
+            (self.last_seen, self.left) = (found.last_seen, false);
             self.xds.clone_from(&found.xds);
         }
     }

@@ -35,7 +35,8 @@ pub(super) fn read(
     store: &ExperimentStore,
     service: &str,
     name: &str,
+    current: Option<u64>,
 ) -> Result<Option<ExperimentResults>, StoreError> {
-    let text = store.archived(&format!("{service}/{name}"))?;
+    let text = store.archived(&format!("{service}/{name}"), current)?;
     Ok(text.and_then(|text| serde_json::from_str(&text).ok()))
 }

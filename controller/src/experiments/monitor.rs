@@ -8,7 +8,6 @@ use std::time::{Duration, Instant};
 use ombre_api::history::{AlertEvent, HistoryEvent};
 use ombre_language::experiments::ExperimentSpec;
 use ombre_language::interventions::{Intervention, Signature};
-use ombre_language::raw::OnHarm;
 use parking_lot::{Mutex, RwLock};
 use tokio::task::spawn_blocking;
 use tokio::time::{sleep, timeout};
@@ -158,7 +157,7 @@ impl Monitor {
                 if Instant::now() < due {
                     continue;
                 }
-                if at > 0 && spec.evaluation.on_harm == OnHarm::Stop {
+                if at > 0 && spec.stops_harm {
                     self.stop(spec, group, harm);
                 } else if !self.alerted.lock().contains_key(&key) {
                     self.alert(spec, key, &sentences::harmful(spec, at, &harm));

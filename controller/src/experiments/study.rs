@@ -184,10 +184,10 @@ fn design(study: &Study<'_>, groups: &[GroupSpec]) -> Design {
             None if at > 0 => group.weight != Share::ZERO,
             _ => study.had_weight(group),
         };
-        if has_weight && !spec.interventions.stopped_groups.contains_key(&group.name) {
-            GroupState::Running
-        } else {
-            GroupState::Stopped
+        match spec.interventions.stopped_groups.get(&group.name) {
+            None if has_weight => GroupState::Running,
+            Some(by) if has_weight && by.actor.is_some() => GroupState::Withdrawn,
+            _ => GroupState::Stopped,
         }
     });
     let goals = spec.evaluation.goals.iter().map(|goal| analysis::Goal {

@@ -2,6 +2,7 @@
 //! moves between a check and the change.
 
 mod checks;
+mod interruption;
 mod jobs;
 mod probes;
 mod promotion;
@@ -30,7 +31,7 @@ use crate::policies::compiled::Compiled;
 use crate::store::NewEntry;
 pub(crate) use checks::behind;
 pub(crate) use jobs::AuthorizedCancel;
-pub(crate) use request::{AuthorizedRequest, BuildError, Intent, JobOptions, Wait};
+pub(crate) use request::{AuthorizedRequest, BuildError, Intent, Interruption, JobOptions, Wait};
 pub(super) use stable::StableSlot;
 pub(crate) use stable::moved_with;
 
@@ -94,6 +95,7 @@ impl Engine {
             Intent::Malformed => {}
             Intent::Renew => self.report(signed, Event::Renew(id)).await?,
             Intent::Abandon => self.report(signed, Event::Leave(id)).await?,
+            Intent::Interrupt(by) => self.interrupt(signed, *by).await?,
             Intent::Probe(check) => {
                 let event = Event::Deployed(id, check.clone());
                 self.report(signed, event).await?;
@@ -334,6 +336,10 @@ impl Engine {
             Intent::StopLease if self.is_canary_in_use(signed, &slots) => None,
             _ if let Err(error) = self.check_roll_is_over(signed, &slots) => return Err(error),
             Intent::UndoTo(build) if before.stable.build.as_ref() == Some(build) => None,
+            // A second undo repeats the first. Going forward again needs the build.
+            Intent::Plain if request.command == BuildCommand::Undo && before.has_undone_build() => {
+                None
+            }
             Intent::UndoTo(build) if before.spare.build.as_ref() != Some(build) => {
                 return Err(BuildError::NotPrevious(build.clone()));
             }

@@ -8,6 +8,7 @@ use tracing::info;
 
 use super::Engine;
 use super::carry_out::StepOutcome;
+use super::sentences::builds::undo_line;
 use crate::access::ServicePatterns;
 use crate::store::EntryKind;
 use crate::timestamp::short;
@@ -27,6 +28,11 @@ pub enum CommandError {
     /// It would raise the share while the mesh does not follow the filter, or beyond the candidate's pods.
     #[error("the share cannot be increased because {0}")]
     Unrouted(String),
+    /// It is a rollback while users return to home. Has the command that does leave the build.
+    #[error(
+        "both slots run the new build while its users return to home, so a rollback would move none of them off it: {0}"
+    )]
+    Returning(String),
     /// The caller has sent it before with the same id.
     #[error("this command was already applied at {}", short(*.0))]
     Repeated(Moment),
@@ -55,6 +61,7 @@ impl Engine {
         scope: &ServicePatterns,
     ) -> Result<Result<Vec<String>, ForeignPeer>, CommandError> {
         self.reconcile().await;
+        self.check_rollback(service, request.command)?;
         let event = Event::Command(request.clone());
         let mut moved = Vec::new();
         for proposal in
@@ -145,6 +152,7 @@ impl Engine {
         service: &str,
         request: CommandRequest,
     ) -> Result<Proposal, CommandError> {
+        self.check_rollback(service, request.command)?;
         let circumstances = self.circumstances(Some(service));
         let proposals =
             self.fleet
@@ -155,6 +163,30 @@ impl Engine {
         let own = own.ok_or_else(|| CommandError::NoRelease(service.to_owned()))?;
         own.refusal()
             .map_or(Ok(own), |refusal| Err(CommandError::Refused(refusal)))
+    }
+
+    /// Refuses an operator's rollback that would leave every user on the build.
+    fn check_rollback(&self, service: &str, command: Command) -> Result<(), CommandError> {
+        let returning = self.fleet.member(service).filter(|it| it.terms.is_return);
+        let compiled = self.compiled();
+        let slots = compiled
+            .as_ref()
+            .and_then(|it| it.slots.builds.get(service));
+        match (command, returning, slots) {
+            (Command::Rollback { force: false }, Some(member), Some(slots))
+                if !member.release.is_out() =>
+            {
+                Err(CommandError::Returning(match member.spec.rules.sync_log {
+                    true => "release a fix with `--urgent`".to_owned(),
+                    false => format!(
+                        "go back with `{}`, or pass `--force` to keep them on {}",
+                        undo_line(service, slots),
+                        slots.stable.name
+                    ),
+                }))
+            }
+            _ => Ok(()),
+        }
     }
 
     /// An operator may overrule a missing host, but neither missing pods nor a mesh that does not follow the filter.

@@ -94,6 +94,12 @@ impl Engine {
                     let (record, _) = next.get_or_insert_with(|| (stored.clone(), Vec::new()));
                     (record.asked_keys, record.reconnects) = asked;
                 }
+                let heavy_users =
+                    own.map_or_else(Vec::new, |it| it.heavy_users(&stored.heavy_users));
+                if heavy_users != stored.heavy_users {
+                    let (record, _) = next.get_or_insert_with(|| (stored.clone(), Vec::new()));
+                    record.heavy_users = heavy_users;
+                }
                 // After a restart, the evidence of an alerted Envoy has yet to come.
                 let is_unreached = unreached.contains(&(service.clone(), version.clone()))
                     || stored.is_unreached && now.since(monitored.since) < MISROUTE_TIMEOUT;

@@ -73,7 +73,10 @@ pub(crate) fn trial_request(command: Command, actor: &str) -> CommandRequest {
         command,
         actor: actor.to_owned(),
         reason: "your reason".to_owned(),
-        expected: Expected::default(),
+        expected: Expected {
+            is_unfailed: true,
+            ..Expected::default()
+        },
         gate: None,
         key: None,
     }

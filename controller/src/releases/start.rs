@@ -56,6 +56,7 @@ impl Engine {
             replicas: BTreeMap::new(),
             smoke_revisions: BTreeMap::new(),
             heartbeats: Heartbeats::new(parts.clock.now()),
+            terminated: BTreeMap::new(),
             clock: parts.clock,
             fleet: Default::default(),
             runtimes: BTreeMap::new(),

@@ -78,6 +78,7 @@ impl Engine {
             self.handle.series.add(&self.fleet, &samples, now);
             self.watch_rolled_homes().await;
             self.follow_jobs().await;
+            self.follow_terminated().await;
             self.act_on_signals().await;
             self.finish_builds(SHOWN).await;
             // Whatever of the policy could not be followed yet.

@@ -15,20 +15,10 @@ pub(crate) fn lines(exemplars: &[Exemplar]) -> Vec<String> {
     let mut seen = BTreeSet::new();
     let distinct = exemplars
         .iter()
-        .filter(|it| seen.insert((&it.method, endpoint(it), it.status, it.ending)));
+        .filter(|it| seen.insert((&it.method, it.redacted().path, it.status, it.ending)));
     distinct.map(line).collect()
 }
 
-/// Only a path that is redacted already has a `#`.
-fn endpoint(exemplar: &Exemplar) -> String {
-    if exemplar.path.contains('#') {
-        exemplar.path.clone()
-    } else {
-        exemplar.redacted().path
-    }
-}
-
-/// One line: `failed: GET /pay/7 -> 504 (timed_out, UT), request id 1f, trace 4b`.
 fn line(exemplar: &Exemplar) -> String {
     let Exemplar {
         method,

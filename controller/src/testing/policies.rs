@@ -84,6 +84,7 @@ pub(crate) fn released(
     degraded: bool,
 ) -> BTreeMap<String, CandidateDecision> {
     let decision = CandidateDecision {
+        is_on_probation: false,
         attempt: Attempt {
             candidate: candidate.to_owned(),
             build_id: None,

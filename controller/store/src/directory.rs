@@ -18,7 +18,20 @@ const OWNER_ONLY: u32 = 0o600;
 pub(crate) fn create(dir: &Path) -> Result<(), StoreError> {
     let mut builder = DirBuilder::new();
     let created = builder.recursive(true).mode(0o700).create(dir);
-    created.map_err(failed(dir))
+    created.map_err(failed(dir))?;
+    // A full disk must not keep the controller from serving what it has.
+    drop(hide_from_git(dir));
+    Ok(())
+}
+
+/// The directory has the admin token and the database. One that also has a user's files keeps its own rules.
+fn hide_from_git(dir: &Path) -> io::Result<()> {
+    let ignore = dir.join(".gitignore");
+    let is_own = dir.ends_with("ombre-state") || fs::read_dir(dir)?.next().is_none();
+    match is_own && !ignore.exists() {
+        true => fs::write(ignore, "*\n"),
+        false => Ok(()),
+    }
 }
 
 /// Keeps other controllers away from a directory while it lives.

@@ -48,6 +48,7 @@ on_both_databases!(
     releases_and_history_survive_a_restart,
     newest_thousand_of_each_kind_are_kept,
     history_is_bounded_over_all_services,
+    stored_paths_are_masked_when_they_are_read,
 );
 
 /// Where the store of a test is.
@@ -229,6 +230,32 @@ fn newest_thousand_of_each_kind_are_kept(place: &Place) {
     let kept: Vec<u64> = [2].into_iter().chain(5..=1005).collect();
     assert_eq!(ids(&store, "shop"), kept, "two refused ones are too many");
     assert_eq!(ids(&store, "other"), [1]);
+}
+
+fn stored_paths_are_masked_when_they_are_read(place: &Place) {
+    let store = place.open();
+    let exemplar = ombre_plan::outcomes::Exemplar {
+        method: "GET".to_owned(),
+        path: "/reset/9f8e7d6c5b4a39281706f5e4d3c2b1a0".to_owned(),
+        status: 500,
+        ending: ombre_plan::outcomes::Ending::ServerError,
+        flags: String::new(),
+        request_id: "r-1".to_owned(),
+        trace_id: String::new(),
+    };
+    let stored = NewEntry {
+        detail: json!({ "evidence": { "exemplars": [exemplar] } }),
+        ..entry(EntryKind::Transition)
+    };
+    store.save_entries("shop", &[stored]).unwrap();
+    let query = HistoryQuery {
+        kind: None,
+        service: None,
+        before: None,
+        limit: 1,
+    };
+    let read = &store.history(&query).unwrap()[0].detail["evidence"]["exemplars"][0];
+    assert_eq!([&read["path"], &read["request_id"]], ["/reset/*", "r-1"]);
 }
 
 fn history_is_bounded_over_all_services(place: &Place) {

@@ -298,7 +298,8 @@ fn only_the_owner_can_read_the_state_directory() {
         assert_eq!(mode(&state), 0o700, "{run}");
         for file in fs::read_dir(&state).unwrap() {
             let path = file.unwrap().path();
-            assert_eq!(mode(&path), 0o600, "{run}: {}", path.display());
+            let is_safe = mode(&path) == 0o600 || path.ends_with(".gitignore");
+            assert!(is_safe, "{run}: {}", path.display());
         }
         stored.serving.terminate();
         for file in fs::read_dir(&state).unwrap() {

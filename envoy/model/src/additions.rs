@@ -219,7 +219,8 @@ fn controller(bootstraps: &[Value]) -> Option<Value> {
         return Some(first.value.clone());
     }
     let check = json!({
-        "timeout": "1s", "interval": "1s", "no_traffic_interval": "1s", "unhealthy_threshold": 1, "healthy_threshold": 1,
+        "timeout": "1s", "interval": "1s", "no_traffic_interval": "1s", "initial_jitter": "0.001s",
+        "unhealthy_threshold": 1, "healthy_threshold": 1,
         "http_health_check": { "path": "/healthz", "codec_client_type": "HTTP2" },
     });
     // A failed health check does not end a pending poll.

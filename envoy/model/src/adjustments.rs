@@ -11,6 +11,8 @@ use crate::model::Model;
 
 /// How long compiling the filter may block Envoy on a busy machine.
 const COMPILING_SECONDS: f64 = 10.0;
+/// The least that Envoy tells from none.
+const JITTER_SECONDS: f64 = 0.001;
 const RECORD: &str = "metadata.filter_metadata.ombre_adjustments";
 
 /// A field that `init` may have to change.
@@ -129,32 +131,35 @@ fn sessions<'v>(model: &Model<'v>) -> Vec<Adjustment<'v>> {
     found
 }
 
-/// Without panic mode, no request reaches an unhealthy cluster. So it counts as idle, and Envoy checks it once a minute.
+/// Envoy starts the first check before it compiles the filter, and with any jitter only afterwards. A host that has failed
+/// it gets no requests, or in panic mode a dead one gets its share, until an idle cluster's next check a minute later.
 fn health_checks<'v>(model: &Model<'v>) -> Vec<Adjustment<'v>> {
-    const HARM: &str = "requests get 503 for a minute or more if the first check times out while Envoy compiles the filter";
+    const HARM: &str =
+        "requests fail for a minute if the first check times out while Envoy compiles the filter";
     let mut found = Vec::new();
     for (name, cluster) in &model.clusters {
-        let is_at_risk = !model.has_module() && never_panics(cluster);
         for (number, map) in (1..).zip(cluster.items("health_checks")) {
-            let is_short = |field| seconds(&map, field).is_some_and(|it| it < COMPILING_SECONDS);
-            let is_harmful = is_at_risk && is_short("timeout") && !is_short("no_traffic_interval");
+            let is_harmful = !model.has_module()
+                && seconds(&map, "timeout").is_some_and(|it| it < COMPILING_SECONDS)
+                && seconds(&map, "initial_jitter").is_none_or(|it| it < JITTER_SECONDS);
+            // 0.7.0 has changed and recorded this field instead.
             found.push(Adjustment {
                 place: format!("health check {number} of `{name}`"),
-                map,
+                map: map.clone(),
                 field: "no_traffic_interval",
                 safe_value: json!("1s"),
+                harm: None,
+            });
+            found.push(Adjustment {
+                place: format!("the start of health check {number} of `{name}`"),
+                map,
+                field: "initial_jitter",
+                safe_value: json!(format!("{JITTER_SECONDS}s")),
                 harm: is_harmful.then_some(HARM),
             });
         }
     }
     found
-}
-
-fn never_panics(cluster: &Part<'_>) -> bool {
-    let threshold = cluster.get("common_lb_config.healthy_panic_threshold");
-    let fails_on_panic = |it: &Part<'_>| it.flag("fail_traffic_on_panic") == Some(true);
-    threshold.is_some_and(|it| !it.has("value") || it.number("value") == Some(0))
-        || cluster.descendants().iter().any(fails_on_panic)
 }
 
 /// Envoy reads a duration as `2s` or as `{ seconds: 2 }`.
@@ -175,13 +180,11 @@ mod tests {
         for (check, is_changed) in [
             ("timeout: 2s", true),
             ("timeout: { seconds: 2 }", true),
-            ("timeout: 0.5s, noTrafficInterval: 30s", true),
-            ("timeout: 2s, no_traffic_interval: 1s", false),
+            ("timeout: 0.5s, initialJitter: 0s", true),
+            ("timeout: 2s, initial_jitter: 1s", false),
             ("timeout: 10s", false),
         ] {
-            let shop = format!(
-                "name: shop, health_checks: [{{ {check} }}], common_lb_config: {{ healthy_panic_threshold: {{}} }}"
-            );
+            let shop = format!("name: shop, health_checks: [{{ {check} }}]");
             let text = format!(
                 "static_resources: {{ clusters: [{{ {shop} }}, {{ name: ombre_controller }}] }}"
             );

@@ -332,6 +332,13 @@ impl Counters for WasmHost {
     fn record(&self, id: u32, value: u64) {
         let _ = hostcalls::record_metric(id, value);
     }
+
+    fn inherit_gauge(&self, name: &str, value: u64) -> Option<u64> {
+        let id = hostcalls::define_metric(MetricType::Gauge, name).ok()?;
+        hostcalls::record_metric(id, value).ok()?;
+        let sum = hostcalls::get_metric(id).ok()?;
+        (sum != value).then(|| sum.wrapping_sub(value))
+    }
 }
 
 impl Entropy for WasmHost {}

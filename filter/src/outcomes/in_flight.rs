@@ -7,6 +7,7 @@ use ombre_plan::outcomes::{
 use ombre_plan::protection::{Ended, Passage, Protector};
 
 use super::backlog::{Backlog, Job, Reservation};
+use super::closer::Closable;
 use super::destination::ClusterNaming;
 use super::ending::{Body, Destination, Head, ending, flag_names, is_local_failure};
 use super::graphql::{GraphqlResult, MissStreaks};
@@ -204,11 +205,22 @@ impl InFlight {
         }
     }
 
+    /// Its build, if a rollback would have to close its response.
+    pub(super) fn closable(&self) -> Option<(u64, Closable)> {
+        let kind = self.response.as_ref()?.closable(&self.request)?;
+        let build = self
+            .request
+            .candidate_key()
+            .filter(|_| !self.is_rescued())?;
+        Some((build, kind))
+    }
+
     /// A stream may never end, so nothing waits for it.
     pub(super) fn note_open(&self, report: &mut Batch) {
+        let is_subscription = || matches!(self.closable(), Some((_, Closable::Subscription)));
         if !self.response.as_ref().is_some_and(Response::is_stream) {
             self.request.note_open(report);
-        } else if self.counted.is_some() {
+        } else if self.counted.is_some() || is_subscription() {
             self.request.note_streaming(report);
         }
     }
@@ -418,6 +430,8 @@ impl InFlight {
         let counted = match last {
             // Envoy forgets how the first attempt failed, so one that fails twice counts as it would on the stable version.
             _ if !is_rescued || protection.excuses(last) || last.is_failure() => last,
+            // The first attempt may have used up what the second one needed.
+            _ if last.is_client_error() => Ending::ServerError,
             _ => Ending::Rescued,
         };
         if let Some(protector) = &mut sinks.protector

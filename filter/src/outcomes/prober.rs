@@ -1,11 +1,14 @@
 //! Makes the calls of the plan's readiness probes. Only their results leave Envoy, as signals in its reports.
 
+mod survey;
+
 use std::time::Duration;
 
 use ombre_plan::outcomes::{Batch, Signal};
 use ombre_plan::probe::{Pace, Probe, Shown};
 
 use crate::host::{CallError, Uploads};
+use survey::Survey;
 
 const PERIOD_MS: u64 = 500;
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -20,7 +23,10 @@ const PASSED_MS: u64 = 2 * LOST_MS;
 
 /// The running probes of an Envoy.
 #[derive(Debug, Default)]
-pub struct Prober(Vec<Running>);
+pub struct Prober {
+    running: Vec<Running>,
+    surveys: Vec<Survey>,
+}
 
 #[derive(Debug)]
 struct Running {
@@ -53,10 +59,15 @@ enum Progress {
 impl Prober {
     /// Adds the last results to a report, and makes the calls that are due.
     pub fn on_tick(&mut self, host: &impl Uploads, probes: &[Probe], report: &mut Batch) {
-        self.0.retain(|running| probes.contains(&running.probe));
+        self.running.retain(|it| probes.contains(&it.probe));
+        self.surveys.retain(|it| probes.contains(&it.probe));
         for probe in probes {
-            if self.0.iter().all(|running| running.probe != *probe) {
-                self.0.push(Running {
+            if probe.options.pace == Pace::UntilAnswer {
+                if self.surveys.iter().all(|it| it.probe != *probe) {
+                    self.surveys.push(Survey::new(probe.clone()));
+                }
+            } else if self.running.iter().all(|it| it.probe != *probe) {
+                self.running.push(Running {
                     probe: probe.clone(),
                     sent_ms: 0,
                     call: None,
@@ -67,15 +78,22 @@ impl Prober {
                 });
             }
         }
-        for running in &mut self.0 {
+        for running in &mut self.running {
             running.report(report);
             running.call_if_due(host);
+        }
+        for survey in &mut self.surveys {
+            survey.report(report);
+            survey.advance(host);
         }
     }
 
     /// Handles the response to a call, which may be another's. `status` is `:status`, empty for a broken call.
     pub fn on_response(&mut self, token: u32, status: &[u8], body: &dyn Fn() -> Vec<u8>) {
-        let Some(running) = self.0.iter_mut().find(|it| it.call == Some(token)) else {
+        for survey in &mut self.surveys {
+            survey.on_response(token, status, body);
+        }
+        let Some(running) = self.running.iter_mut().find(|it| it.call == Some(token)) else {
             return;
         };
         running.call = None;
@@ -93,7 +111,10 @@ impl Prober {
 
     /// Makes the next call of each run, without waiting for a tick. Call it after a response.
     pub fn continue_runs(&mut self, host: &impl Uploads) {
-        for running in &mut self.0 {
+        for survey in &mut self.surveys {
+            survey.advance(host);
+        }
+        for running in &mut self.running {
             if matches!(running.progress, Progress::InRun { .. }) {
                 running.call_if_due(host);
             }
@@ -104,10 +125,8 @@ impl Prober {
 impl Running {
     fn report(&self, report: &mut Batch) {
         let Probe { service, id, .. } = &self.probe;
-        match self.shown {
-            Some(Shown::Deployed) => report.signal(service, Signal::Deployed(*id)),
-            Some(Shown::Stale) => report.signal(service, Signal::Stale(*id)),
-            None => {}
+        if let Some(shown) = self.shown {
+            report.signal(service, Signal::shown(shown, *id));
         }
         match self.progress {
             Progress::Unknown => {}
@@ -152,7 +171,6 @@ impl Running {
     fn call_if_due(&mut self, host: &impl Uploads) {
         let pause = match (self.call, self.progress) {
             (Some(_), _) => LOST_MS,
-            (None, Progress::Ready) if self.probe.options.pace == Pace::UntilAnswer => return,
             (None, Progress::InRun { .. }) => 0,
             (None, _) => PERIOD_MS,
         };
@@ -191,7 +209,7 @@ mod tests {
     /// Probes a cluster whose hosts answer in turn, each after `ms`. Returns the calls, and the last report's signals.
     fn probe_for(ticks: u32, call: Call, hosts: &[&str], ms: u64) -> (usize, Vec<Signal>) {
         let mut plan = PlanBuilder::default();
-        plan.probe("shop", "canary", 7, call, None);
+        plan.probe("shop", ["canary", "home"], 7, call, None);
         let body = plan.finish().encode(&DecisionTable::default());
         let (revision, mut active) = (Revision::new(1), ActivePlan::default());
         active
@@ -245,11 +263,10 @@ mod tests {
     }
 
     #[test]
-    fn default_probe_stops_at_the_first_answer() {
-        let hosts = ["503", "503", "400"];
+    fn default_probe_stops_once_the_slot_is_ready() {
         let call = ReadyCheck::any_answer().call().unwrap();
-        assert_eq!(probe(call, &hosts), (3, vec![Signal::Ready(7)]));
+        assert_eq!(probe(call, &["400"]), (32, vec![Signal::Ready(7)]));
         let steady = (ProbeRequest::default(), ProbeOptions::default());
-        assert_eq!(probe(steady, &hosts).0, 10);
+        assert_eq!(probe(steady, &["400"]).0, 10);
     }
 }

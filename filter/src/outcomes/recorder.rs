@@ -3,17 +3,18 @@
 use ombre_plan::experiments::Observer;
 use ombre_plan::monitoring::Census;
 use ombre_plan::outcomes::{
-    Batch, BodySampler, CountedRequest, Handshake, Sampler, StreamCheck, Traffic,
+    Batch, BodySampler, CountedRequest, Handshake, Sampler, StreamOrders, Traffic,
 };
 use ombre_plan::protection::{Passage, Protection, Protector, StateStore};
 
 use super::backlog::Backlog;
+use super::closer::{Closable, Closers, StreamCloser};
 use super::destination::ClusterNaming;
 use super::graphql::MissStreaks;
 use super::in_flight::{Finished, InFlight, Sinks, Uncacheable};
 use super::origins::AllowedOrigins;
 use super::stall::StallWatch;
-use super::streams::{StreamCloser, Streams};
+use super::streams::Streams;
 use crate::entry::forbid_storing;
 use crate::host::{Clock, Exchange, ExchangeText, HttpResponse};
 use crate::request_table::RequestTable;
@@ -38,6 +39,7 @@ pub struct Recorder {
     bodies: BodySampler,
     backlog: Backlog<Box<Finished>>,
     streams: Streams,
+    closers: Closers,
     stalls: StallWatch,
     /// Of the current response.
     uncacheable: Option<Uncacheable>,
@@ -89,14 +91,24 @@ impl Recorder {
         );
     }
 
-    /// A request for a stream begins. Without a `closer`, no release can make its client reconnect.
-    pub fn on_handshake(
+    /// A request for a stream begins.
+    pub fn on_handshake(&mut self, id: u64, handshake: Handshake) {
+        self.streams.begin(id, handshake);
+    }
+
+    /// Keeps a way to close the response whose head has just come, if a release may need that.
+    pub fn keep_closer(
         &mut self,
+        host: &impl Clock,
         id: u64,
-        handshake: Handshake,
-        closer: Option<Box<dyn StreamCloser>>,
+        closer: impl FnOnce() -> Option<Box<dyn StreamCloser>>,
     ) {
-        self.streams.begin(id, handshake, closer);
+        let of_handshake = self.streams.build_key(id).zip(Some(Closable::Subscription));
+        if let Some(stream) = of_handshake.or_else(|| self.in_flight.get(&id)?.closable())
+            && let Some(closer) = closer()
+        {
+            self.closers.add(id, stream, closer, host.now_us());
+        }
     }
 
     /// The head of a response has come, from the upstream or from Envoy.
@@ -162,6 +174,7 @@ impl Recorder {
     /// A request has ended, in whichever way.
     pub fn on_end(&mut self, host: &impl Exchange, id: u64) {
         self.streams.on_end(host, id);
+        self.closers.remove(id);
         let (in_flight, buffer, mut sinks) = self.parts();
         if let Some(open) = in_flight.remove(&id) {
             open.end(host, buffer, &mut sinks);
@@ -176,10 +189,12 @@ impl Recorder {
     /// Adds the streams of these releases to the next [`Self::take`], and returns those to close. Call it at every tick.
     pub fn follow_streams(
         &mut self,
-        checks: &[StreamCheck],
+        orders: &StreamOrders,
         now_us: u64,
     ) -> Vec<Box<dyn StreamCloser>> {
-        self.streams.follow(checks, &mut self.ended, now_us)
+        let mut due = self.streams.follow(&orders.checks, &mut self.ended, now_us);
+        due.extend(self.closers.due(&orders.refused, now_us));
+        Vec::from_iter(due.into_iter().filter_map(|id| self.closers.remove(id)))
     }
 
     /// Counts the requests that wait for their bodies, because no tick follows.

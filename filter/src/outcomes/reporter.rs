@@ -32,6 +32,7 @@ pub struct Reporter {
     pub(super) is_monitoring: bool,
     traffic_refused_ms: Option<u64>,
     details_refused_ms: Option<u64>,
+    is_renewed: bool,
 }
 
 #[derive(Debug)]
@@ -65,6 +66,7 @@ impl Reporter {
             is_monitoring: false,
             traffic_refused_ms: None,
             details_refused_ms: None,
+            is_renewed: false,
         }
     }
 
@@ -113,8 +115,12 @@ impl Reporter {
         let Delivery::Pending(pending) = &mut self.delivery else {
             return;
         };
+        if pending.call != Some(token) {
+            return;
+        }
+        // A controller that cannot decide answers 202. One that refuses reports judges this Envoy by its statistics.
+        self.is_renewed |= status != b"202" && matches!(status, [b'2' | b'4', ..]);
         match status {
-            _ if pending.call != Some(token) => {}
             [b'2', ..] => self.delivery = Delivery::Idle,
             // The policy came from a controller that reads details, but one of an earlier release got the report.
             b"400" if pending.detailed.is_some() => {
@@ -140,6 +146,11 @@ impl Reporter {
             }
             _ => pending.call = None,
         }
+    }
+
+    /// Whether a controller has renewed the leases on shares since the last call.
+    pub const fn take_renewal(&mut self) -> bool {
+        std::mem::replace(&mut self.is_renewed, false)
     }
 
     /// Another reporter has taken over: returns what this one has not sent.

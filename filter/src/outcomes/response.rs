@@ -8,6 +8,7 @@ use ombre_plan::outcomes::{
 
 use super::backlog::Accounts;
 use super::body_readers::{BodyReaders, Loss};
+use super::closer::Closable;
 use super::decoder::Encoding;
 use super::ending::{Body, Head};
 use super::graphql::{GraphqlBody, GraphqlResult};
@@ -22,6 +23,7 @@ pub(super) struct Response {
     head: Head,
     content: Content,
     is_encoded: bool,
+    has_events: bool,
     /// Whether an upstream is known to have sent it. Envoy can give its own replies any status.
     pub(super) is_from_upstream: bool,
     /// Set if it is in the sample.
@@ -74,6 +76,7 @@ impl Response {
         let request = &*request;
         let (head, content) = (Head::new(status, buffer), Content::of(buffer));
         let is_problem = buffer.starts_with(b"application/problem+json");
+        let has_events = buffer.starts_with(b"text/event-stream");
         let reads_body = !request.is_only_sampled();
         let last_frame =
             (head.body == Body::Framed && reads_body).then(|| Box::new(StatusFrame::new(buffer)));
@@ -126,6 +129,7 @@ impl Response {
             head,
             content,
             is_encoded,
+            has_events,
             is_from_upstream,
             check,
             readers,
@@ -309,6 +313,16 @@ impl Response {
                     (self.readers.is_start_unread() && self.bytes > 0).then_some(Remark::Unreadable)
                 }
             },
+            _ => None,
+        }
+    }
+
+    /// Downloads and the streams of a `POST` end by themselves, and their clients would lose them.
+    pub(super) fn closable(&self, request: &CountedRequest) -> Option<Closable> {
+        match self.head.body {
+            Body::Upgrade => Some(Closable::Subscription),
+            Body::Stream if self.has_events && request.is_get() => Some(Closable::Subscription),
+            Body::Grpc | Body::Framed => Some(Closable::Call),
             _ => None,
         }
     }

@@ -4,12 +4,15 @@
 
 use std::time::Duration;
 
+use ombre_plan::expiry::LeasedShare;
 use ombre_plan::outcomes::{Batch, NamedUnits, Report};
 use ombre_plan::probe::Probe;
 
-use super::{Prober, Recorder, Reporter, Uplink, Uploader};
+use super::{Leases, Prober, Recorder, Reporter, Uplink, Uploader};
+use crate::documents::TurnRecord;
 use crate::host::{Entropy, SharedMemory, Uploads};
 use crate::lease::Lease;
+use crate::shared_turns::write_lapse;
 
 // The keys have the number of their format, because VMs of two releases overlap during an update.
 const OUTBOX: &str = "ombre/outcomes/2";
@@ -28,10 +31,12 @@ pub struct SharedOutcomes {
     /// Follows the requests of this VM.
     pub recorder: Recorder,
     /// Runs while this VM reports.
-    pub prober: Prober,
+    prober: Prober,
     reporter: Reporter,
     uploader: Uploader,
     lease: Lease,
+    leases: Leases,
+    shares: Vec<LeasedShare>,
     /// Read when this VM gets the lease.
     uplink: Option<Uplink>,
 }
@@ -45,6 +50,8 @@ impl SharedOutcomes {
             reporter: Reporter::new(host),
             uploader: Uploader::new(host),
             lease: Lease::new(host, LEASE),
+            leases: Leases::default(),
+            shares: Vec::new(),
             uplink: None,
         }
     }
@@ -91,9 +98,10 @@ impl SharedOutcomes {
         if !self.lease.hold(host) {
             return self.hand_in(host, counted);
         }
+        counted.merge_encoded(&drain(host, OUTBOX));
+        self.follow_leases(host, &counted);
         let open = self.reporter.open();
         open.merge(&counted);
-        open.merge_encoded(&drain(host, OUTBOX));
         open.merge_encoded_plain(&drain(host, PLAIN_OUTBOX));
         if self.reporter.is_monitoring {
             let handed_in = drain(host, TRAFFIC_OUTBOX);
@@ -120,6 +128,11 @@ impl SharedOutcomes {
         self.reporter.set_monitoring(is_monitoring);
     }
 
+    /// Names the shares that expire without a controller.
+    pub fn set_leases(&mut self, shares: Vec<LeasedShare>) {
+        self.shares = shares;
+    }
+
     /// Runs the plan's probes, if this VM reports.
     pub fn probe(&mut self, host: &impl Uploads, probes: &[Probe]) {
         let own = if self.uplink.is_some() { probes } else { &[] };
@@ -132,12 +145,34 @@ impl SharedOutcomes {
         self.uploader.on_response(host, token, status);
     }
 
+    /// As [`Prober::on_response`], for all probes.
+    pub fn on_probed(
+        &mut self,
+        host: &impl Uploads,
+        token: u32,
+        status: &[u8],
+        body: &dyn Fn() -> Vec<u8>,
+    ) {
+        self.leases.prober.on_response(token, status, body);
+        self.prober.on_response(token, status, body);
+        self.prober.continue_runs(host);
+    }
+
     /// This VM ends: another one reports what it has counted.
     pub fn on_end(&mut self, host: &(impl SharedMemory + Uploads)) {
         self.recorder.skip_backlog();
         let counted = self.recorder.take(host.now_us());
         self.hand_in(host, counted);
         self.lease.release(host);
+    }
+
+    fn follow_leases(&mut self, host: &(impl SharedMemory + Uploads), counted: &Batch) {
+        let (before, is_renewed) = (host.lapse(), self.reporter.take_renewal());
+        let state = (before.as_ref(), is_renewed);
+        let after = self.leases.on_tick(host, state, &self.shares, counted);
+        if after != before {
+            write_lapse(host, after.as_ref());
+        }
     }
 
     /// Appends what this VM has not reported to the outbox.

@@ -1,8 +1,7 @@
 //! The WebSockets and event streams of one thread. It tells a release which users hold one and which were refused, and
-//! closes the few whose clients the release wants to see at the candidate.
+//! picks the few whose clients the release wants to see at the candidate.
 
 use std::collections::BTreeMap;
-use std::fmt::Debug;
 use std::time::Duration;
 
 use ombre_plan::outcomes::{Batch, Handshake, StreamCheck, StreamKind, StreamState};
@@ -19,12 +18,6 @@ const MOST_LISTED: usize = 96;
 /// The most ended streams of a tick.
 const MOST_ENDED: usize = 32;
 
-/// Closes one stream, at both ends.
-pub trait StreamCloser: Debug + Send {
-    /// Envoy may end the request during this call, so no recorder may be borrowed.
-    fn close(self: Box<Self>);
-}
-
 #[derive(Debug, Default)]
 pub(super) struct Streams {
     open: RequestTable<Stream>,
@@ -38,20 +31,13 @@ struct Stream {
     handshake: Handshake,
     /// `None` until its version has accepted it.
     opened_us: Option<u64>,
-    closer: Option<Box<dyn StreamCloser>>,
 }
 
 impl Streams {
-    pub(super) fn begin(
-        &mut self,
-        id: u64,
-        handshake: Handshake,
-        closer: Option<Box<dyn StreamCloser>>,
-    ) {
+    pub(super) fn begin(&mut self, id: u64, handshake: Handshake) {
         let stream = Stream {
             handshake,
             opened_us: None,
-            closer,
         };
         self.open.insert(id, stream);
     }
@@ -80,6 +66,11 @@ impl Streams {
         }
     }
 
+    /// The build of a stream that has been accepted.
+    pub(super) fn build_key(&self, id: u64) -> Option<u64> {
+        self.open.get(&id)?.handshake.build_key()
+    }
+
     pub(super) fn on_end(&mut self, host: &impl Exchange, id: u64) {
         let Some(stream) = self.open.remove(&id) else {
             return;
@@ -98,7 +89,7 @@ impl Streams {
         checks: &[StreamCheck],
         report: &mut Batch,
         now_us: u64,
-    ) -> Vec<Box<dyn StreamCloser>> {
+    ) -> Vec<u64> {
         for (handshake, state) in self.ended.drain(..) {
             let own = checks.iter().filter(|it| it.covers(&handshake));
             own.filter_map(|it| it.sampled(&handshake, state))
@@ -109,17 +100,17 @@ impl Streams {
             return Vec::new();
         }
         self.listed = (checks.to_vec(), now_us);
-        let mut closers = Vec::new();
+        let mut closed = Vec::new();
         for check in checks {
             self.list(check, report, now_us);
-            for stream in self.open.values_mut() {
+            for (id, stream) in self.open.iter() {
                 let is_closed = |age| check.closes(&stream.handshake, age);
                 if check.covers(&stream.handshake) && stream.age(now_us).is_some_and(is_closed) {
-                    closers.extend(stream.closer.take());
+                    closed.push(*id);
                 }
             }
         }
-        closers
+        closed
     }
 
     /// Lists the users who are the first to get the candidate.

@@ -29,6 +29,8 @@ pub trait Workers<H> {
         revision: Revision,
         sealed: Vec<u8>,
     );
+    /// Tells them that no controller has vouched for the next documents, so that their shares start expired.
+    fn lapse(&mut self, host: &H);
     /// What they run now.
     fn report(&mut self, host: &H) -> WorkersReport;
     /// Whether their routes follow decisions by match.

@@ -181,10 +181,10 @@ fn request_makes_few_host_calls() {
     let stable = ("x-ombre-cluster", "shop_v1");
     for (name, path, headers, writes) in [
         ("no route", "/other", &[user, stable][..], 0),
-        // Decision, color, version.
-        ("where the listener sent it", "/plain", &[user, stable], 3),
-        ("another version", "/api/v2.0/a", &[user, stable], 4),
-        ("without the listener's guard", "/plain", &[user], 4),
+        // Decision, color, version, and `Vary` for the two API numbers.
+        ("where the listener sent it", "/plain", &[user, stable], 4),
+        ("another version", "/api/v2.0/a", &[user, stable], 5),
+        ("without the listener's guard", "/plain", &[user], 5),
     ] {
         let mut all = vec![(":method", "GET"), (":path", path), (":authority", "a")];
         all.extend_from_slice(headers);

@@ -74,6 +74,7 @@ hooks! {
         let host = Host::of_request(envoy);
         outcomes::record(|recorder| {
             recorder.on_response_headers(&host, host.id());
+            recorder.keep_closer(&host, host.id(), || host.closer());
             if is_last {
                 recorder.on_response_body(&host, host.id(), 0, true);
             }

@@ -37,6 +37,8 @@ pub enum GroupState {
     Running,
     /// The group is still compared, but cannot win and does not block a verdict.
     Stopped,
+    /// An operator has stopped it. It still wins if no running group does, because its lead has not gone.
+    Withdrawn,
 }
 
 /// The plan of an experiment.

@@ -106,9 +106,8 @@ impl Judgement {
             .filter(|group| design.groups.get(*group) == Some(&GroupState::Running));
         let mut withheld = None;
         if let Verdict::Winner { group } = analysis.verdict {
-            let mut pairs = challengers
-                .clone()
-                .filter(|other| group == 0 || group == *other);
+            let rivals = challengers.clone().filter(|_| group == 0);
+            let mut pairs = rivals.chain((group > 0).then_some(group));
             withheld = pairs.find_map(|other| {
                 let gap = Lead::new(sums, other, difference(0, other)?)
                     .gap(shortfall(design, sums, other), missing)?;

@@ -65,11 +65,17 @@ pub(crate) fn decide(design: &Design, compare: impl Fn(usize) -> Comparison) -> 
     let gains = challengers
         .clone()
         .map(|group| (group, gain(group).unwrap_or(0.0)));
-    // The control does not win by default when no challenger is left.
-    let (best, best_gain) = gains.max_by(|a, b| a.1.total_cmp(&b.1))?;
-    if best_gain > 0.0 {
-        return Some(Verdict::Winner { group: best });
+    let by_gain = |a: &(usize, f64), b: &(usize, f64)| a.1.total_cmp(&b.1);
+    let best = gains.max_by(by_gain);
+    let withdrawn = (1..design.groups.len())
+        .filter(|group| design.groups.get(*group) == Some(&GroupState::Withdrawn))
+        .filter_map(|group| Some((group, gain(group)?)));
+    let mut leaders = best.into_iter().chain(withdrawn.max_by(by_gain));
+    if let Some((group, _)) = leaders.find(|(_, gain)| *gain > 0.0) {
+        return Some(Verdict::Winner { group });
     }
+    // The control does not win by default when no challenger is left.
+    let (_, best_gain) = best?;
     if best_gain < 0.0 && is_running(&0) {
         return Some(Verdict::Winner { group: 0 });
     }

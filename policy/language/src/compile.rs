@@ -4,6 +4,7 @@ mod chain;
 mod counting;
 mod life_cycle;
 mod pins;
+mod programs;
 mod roles;
 mod vary;
 
@@ -79,6 +80,7 @@ pub fn compile_part(
         counting::add_checks(&mut plan, item, slots);
         roles::add(&mut plan, item, slots);
         pins::add(&mut plan, policy, item);
+        pins::add_refusals(&mut plan, item, slots);
         chains.add(&mut plan, item, slots);
         life_cycle::add(&mut plan, item, |member| {
             let number = policy.services.iter().position(|it| it.name == member)?;
@@ -89,6 +91,7 @@ pub fn compile_part(
         }
         plan.service(service(item, slots));
     }
+    programs::add(&mut plan, policy, slots);
     for experiment in policy.experiments(slots) {
         if let Some(measured) = experiment
             .measured
@@ -304,7 +307,8 @@ fn experiment(written: &Experiment, service: &Service, slots: &SlotTables) -> Ex
     };
     let (key, names) = (written.table_key(&service.name), written.group_names());
     let (mut ranges, mut replacing) = (slots.ranges(&key), None);
-    if let Some(decided) = slots.interventions.get(&key) {
+    let run = slots.run_key(&service.name, written);
+    if let Some(decided) = slots.interventions.get(&run) {
         for range in &mut ranges {
             if let Some(group) = decided.replacement(range.arm as usize, &names) {
                 (range.arm, replacing) = (names.len() as u32, written.groups.get(group));

@@ -88,6 +88,9 @@ pub struct ServiceDecisions {
     /// clients of earlier releases refuse unknown fields here.
     #[serde(skip)]
     pub diversion: Option<(Diverted, String)>,
+    /// Whether the share expires without a controller. Only Envoys need that.
+    #[serde(skip)]
+    pub is_leased: bool,
 }
 
 /// The freezes of one version, each with its seconds in `Retry-After`. JSON has only the most seconds, because
@@ -117,6 +120,8 @@ pub struct CandidateDecision {
     pub serial: Option<Serial>,
     /// Whether its group moves without it.
     pub has_ended: bool,
+    /// Whether its candidate has users only for as long as the controller judges it.
+    pub is_on_probation: bool,
 }
 
 impl From<u32> for Freezes {
@@ -151,6 +156,7 @@ impl CandidateDecision {
             moved_by: release.moved_by,
             serial: release.serial,
             has_ended: release.has_ended(),
+            is_on_probation: release.is_on_probation(),
         }
     }
 
@@ -179,6 +185,7 @@ impl CandidateDecision {
                 frozen: None,
                 ..self.decision
             },
+            is_on_probation: false,
             ..self.clone()
         }
     }
@@ -235,6 +242,8 @@ pub fn compile_without_hosts(
         if let Some(overrides) = overrides.services.get(name) {
             override_with(&mut holds, service, overrides, now, &root.key(name));
         }
+        // An operator's override decides where the users are.
+        holds.is_leased &= holds.degraded.is_empty() && holds.frozen.is_empty();
         decisions.services.insert(name.clone(), holds);
     }
     groups::level(&mut decisions, policy, releases);
@@ -289,6 +298,11 @@ fn by_release(
     };
     let candidate = release.attempt.candidate.clone();
     holds.share = Some(release.decision.share);
+    // With a sync log, the stable version lacks the candidate's writes.
+    let mut degrade = service.degrade.iter();
+    holds.is_leased = release.is_on_probation
+        && rollout.may_expire()
+        && degrade.any(|it| it.settings.sync_log.is_none());
     if release.decision.degraded {
         // The policy may no longer have the version that took over.
         let stable = match service.has_version(&release.attempt.stable) {
@@ -383,8 +397,9 @@ fn send(holds: &mut ServiceDecisions, service: &Service, version: &str, to: &str
         at.warning(format!("`{to}` is the idle slot, and gets no users: `ombre release {} --undo --build BUILD -- DEPLOY` returns to the previous build", service.name));
     } else if leads_to(&holds.degraded, to, version) {
         let candidate = service.candidate().map_or(to, |it| it.name.as_str());
+        let force = service.spare().map_or("", |_| " --force");
         at.warning(format!(
-                "`{version}` serves the users of `{candidate}`, which was rolled back: `ombre set-weight {} 100 --reason WHY` gives `{candidate}` the users again",
+                "`{version}` serves the users of `{candidate}`, which was rolled back: `ombre set-weight {} 100{force} --reason WHY` gives `{candidate}` the users again",
                 service.name
             ));
     } else {

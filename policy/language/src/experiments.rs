@@ -18,6 +18,7 @@ use crate::policy::{
     Evaluation, Goal, GoalTrigger, Policy, Protocol, Service, SlotTables, TestedBuild,
 };
 use crate::problem::Problem;
+use crate::raw::OnHarm;
 use crate::raw::{Feature, GoalValue};
 use crate::report::Place;
 
@@ -27,6 +28,8 @@ const SLOW: Millis = Millis::new(800);
 /// An experiment.
 #[derive(Clone, Debug)]
 pub struct ExperimentSpec {
+    /// Whether a harmful group is stopped, or only raises an alert.
+    pub stops_harm: bool,
     /// Its service.
     pub service: String,
     /// Its name.
@@ -139,7 +142,9 @@ impl Policy {
             experiments.map(move |experiment| (&service.name, experiment))
         });
         let problems = all.filter_map(|(service, experiment)| {
-            let decided = previous.interventions.get(&experiment.table_key(service))?;
+            let decided = previous
+                .interventions
+                .get(&previous.run_key(service, experiment))?;
             let (cause, Place { file, path, .. }) = (
                 decided.undone_by(&experiment.group_names())?,
                 &experiment.place,
@@ -159,7 +164,9 @@ fn spec(
     written: &Experiment,
     slots: &SlotTables,
 ) -> ExperimentSpec {
-    let key = written.table_key(&service.name);
+    let key = slots.run_key(&service.name, written);
+    let runs = slots.runs(&service.name, written);
+    let on_harm = written.evaluation.on_harm;
     let interventions = slots.interventions.get(&key).cloned().unwrap_or_default();
     let secret = slots
         .secret
@@ -185,6 +192,7 @@ fn spec(
         .flat_map(|(version, record)| record.periods().map(|period| (version.clone(), period)));
     ExperimentSpec {
         takeovers: takeovers.collect(),
+        stops_harm: on_harm.map_or(runs.stops_harm(), |it| it == OnHarm::Stop),
         service: service.name.clone(),
         name: written.name.clone(),
         position,

@@ -38,6 +38,7 @@ pub(crate) mod rewrite;
 pub(crate) mod roles;
 pub(crate) mod rollout;
 pub(crate) mod route;
+mod runs;
 pub(crate) mod service;
 pub(crate) mod sources;
 mod successor;
@@ -120,11 +121,14 @@ pub struct SlotTables {
     /// By the same keys, the builds that experiments test.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     tested: BTreeMap<String, TestedBuild>,
+    /// By the key of an experiment's table.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    runs: BTreeMap<String, runs::Runs>,
     /// The secret behind the hashes of reported units, and the keys of contexts. A controller draws it once; without it
     /// nothing is measured, and no context is issued.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub secret: Option<UnitKey>,
-    /// The same for the keys of JSON. It is apart, because the first one also opens the experiment store.
+    /// The same for the keys of JSON, and the tokens of programs. It is apart, because the first one also opens the experiment store.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub json_secret: Option<UnitKey>,
     /// By service, which build is in which of its `rollout.slots`.
@@ -149,10 +153,13 @@ impl Policy {
         self.services.iter().map(|it| (&*it.name, &*it.conflicts))
     }
 
-    /// Whether the releases of any service compare JSON.
-    pub fn compares_json(&self) -> bool {
-        let mut rules = self.services.iter().flat_map(|it| &it.degrade);
-        rules.any(|it| it.terms.compares_json)
+    /// Whether the releases of any service hash the keys of JSON, or the tokens of programs.
+    pub fn needs_json_secret(&self) -> bool {
+        self.services.iter().any(|service| {
+            let has_rollout = service.planned_rollout().is_some();
+            let mut degrade = service.degrade.iter();
+            degrade.any(|it| it.terms.compares_json || has_rollout)
+        })
     }
 
     /// The service with this name.
@@ -233,7 +240,7 @@ impl Policy {
     pub fn slots(&self, previous: &SlotTables) -> SlotTables {
         // Decisions outlast the removal of an experiment as its data does: a revert must not bring a harmful group back.
         let (mut tables, mut interventions) = (BTreeMap::new(), previous.interventions.clone());
-        let mut tested = previous.tested.clone();
+        let (mut tested, mut runs) = (previous.tested.clone(), previous.runs.clone());
         let mut plan = |key: String, wanted: Vec<(String, u32)>| {
             // Validation has refused sums above the number of slots.
             if let Ok(table) = SlotTable::plan(previous.tables.get(&key), &wanted) {
@@ -248,12 +255,14 @@ impl Policy {
                 for experiment in &layer.experiments {
                     let weights = experiment.groups.iter();
                     let weights = weights.map(|each| (each.name.clone(), each.weight.slots()));
-                    let key = experiment.table_key(&service.name);
+                    let key = previous.run_key(&service.name, experiment);
                     if let Some(decided) = previous.interventions.get(&key) {
                         interventions.insert(key.clone(), decided.under(&experiment.group_names()));
                     }
                     tested.extend(experiment.tested.clone().map(|it| (key.clone(), it)));
-                    plan(key, weights.collect());
+                    let table = experiment.table_key(&service.name);
+                    runs.insert(table.clone(), previous.runs(&service.name, experiment));
+                    plan(table, weights.collect());
                 }
             }
         }
@@ -262,6 +271,7 @@ impl Policy {
             imported: previous.imported.under(&self.services),
             interventions,
             tested,
+            runs,
             secret: previous.secret,
             json_secret: previous.json_secret,
             builds: self.builds(previous),

@@ -266,13 +266,8 @@ fn cookies_and_caching_follow_the_split_behind() {
         let envoy = Envoy::new(&[&[], &[BEHIND, rollout]]);
         let visitor = envoy.serve("/a", &[]);
         assert_eq!(visitor.sets_cookie(), is_split);
-        assert_eq!(
-            envoy
-                .serve("/a", &[ANN])
-                .headers
-                .contains_key("x-ombre-vary"),
-            is_split
-        );
+        let vary = &envoy.serve("/a", &[ANN]).headers["x-ombre-vary"];
+        assert_eq!(vary.contains(ANN.0), is_split, "{vary}");
 
         let call = envoy.call("/b", &visitor);
         assert_eq!(call.headers.contains_key(CACHE_CONTROL), is_split);

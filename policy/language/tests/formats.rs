@@ -60,7 +60,7 @@ fn decisions() -> DecisionTable {
                     freeze(FreezeEnd::Prepared { turn: 7 }),
                 ],
                 disabled_routes: vec![3, 300],
-                diversion: None,
+                ..ServiceDecision::default()
             },
         ],
     }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 pub use crate::classify::Scratch;
 use crate::decisions::{DecisionTable, FreezeEnd};
 use crate::document::{self, DocumentError, Kind, Revision};
+use crate::expiry::Lapse;
 use crate::headers::HeaderMap;
 use crate::plan::Plan;
 pub use crate::snapshot::PlanSnapshot;
@@ -120,6 +121,11 @@ impl ActivePlan {
     /// Lets writes in again whose freeze has ended.
     pub fn end_freezes(&mut self, has_ended: impl Fn(FreezeEnd) -> bool) {
         self.snapshot.decisions.end_freezes(has_ended);
+    }
+
+    /// Sends the users of expired shares to the stable version, or back.
+    pub fn follow_lapse(&mut self, lapse: Option<&Lapse>) {
+        self.snapshot.decisions.follow_lapse(lapse);
     }
 
     /// The switches.

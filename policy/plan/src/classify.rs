@@ -2,6 +2,7 @@
 //! health. `docs/reference/policy.md`, "What happens to a request", describes the same steps.
 
 mod admission;
+mod callback;
 mod chain;
 mod cohort;
 mod color;
@@ -12,7 +13,9 @@ mod evaluation;
 mod handshake;
 mod member;
 mod migration;
+mod program;
 mod ranking;
+mod revalidation;
 mod sampling;
 mod split;
 mod takeover;
@@ -227,8 +230,10 @@ impl PlanSnapshot {
             migration_unit: OnceCell::new(),
             rollout: OnceCell::new(),
         };
+        let leftovers = chooser.leftovers(|| client.now_ms());
         match chooser.choose(cohorts, quotas) {
             Ok(choice) => Verdict::Route(Routed {
+                leftovers,
                 plan,
                 switches,
                 request,
@@ -325,10 +330,11 @@ impl<'a, E: Fn() -> [u8; 16]> Chooser<'a, '_, E> {
             Some((_, version)) => Some(version),
             None => stage.and_then(|stage| self.verified(stage)),
         };
-        let request = match verified {
-            None if self.inherited.is_none() => self.version_request(),
-            _ => None,
-        };
+        let may_ask = verified.is_none() && self.inherited.is_none();
+        let request = may_ask.then(|| self.version_request()).flatten();
+        if may_ask && request.is_none() {
+            self.check_readable()?;
+        }
         if request.is_some_and(|it| self.is_retired(it.version)) {
             return Err(self.unknown(Refusal::RETIRED));
         }
@@ -398,7 +404,8 @@ impl<'a, E: Fn() -> [u8; 16]> Chooser<'a, '_, E> {
         let shadow = rollout
             .and_then(|rollout| rollout.shadow)
             .filter(|_| matches!(reason, Reason::Default | Reason::RouteVersion))
-            .filter(|_| self.admission.is_eligible && self.may_repeat());
+            .filter(|_| self.admission.is_eligible && self.may_repeat())
+            .filter(|_| !self.request.is_sign_in_callback());
         // Compilation gives no number without a version, but a damaged plan must not panic here.
         let serving = self.service.version(version);
         let serving = serving.or_else(|| self.service.versions.first());

@@ -10,6 +10,7 @@ use postcard::{DeserializerError, UnexpectedEnd};
 use serde::{Deserialize, Serialize};
 
 use crate::document::DocumentError;
+use crate::expiry::{Lapse, ShareLease};
 use crate::share::Share;
 
 /// Why a part of a document's body cannot be read.
@@ -37,6 +38,12 @@ pub struct ServiceDecision {
     /// The test that runs. It is encoded in a section at the end of a document, which filters of earlier releases ignore.
     #[serde(skip)]
     pub diversion: Option<Diversion>,
+    /// Set if its share expires without a controller. It is in a later section too.
+    #[serde(skip)]
+    pub lease: Option<ShareLease>,
+    /// The share that has expired.
+    #[serde(skip)]
+    pub expired: Option<Share>,
 }
 
 /// A test: another version serves some of the requests that the rollout gives the candidate.
@@ -93,14 +100,18 @@ static NOTHING: ServiceDecision = ServiceDecision {
     frozen: Vec::new(),
     disabled_routes: Vec::new(),
     diversion: None,
+    lease: None,
+    expired: None,
 };
 
 impl DecisionTable {
     /// The body of a decisions document.
     pub fn encode(&self) -> Vec<u8> {
-        let encoded = match self.diversions().as_slice() {
-            [] => postcard::to_vec(self),
-            diversions => postcard::to_vec(&(self, diversions)),
+        let leases = Vec::from_iter(self.leases());
+        let encoded = match (self.diversions().as_slice(), leases.as_slice()) {
+            ([], []) => postcard::to_vec(self),
+            (diversions, []) => postcard::to_vec(&(self, diversions)),
+            (diversions, leases) => postcard::to_vec(&(self, diversions, leases)),
         };
         // Writing plain data to memory cannot fail.
         encoded.unwrap_or_default()
@@ -113,7 +124,8 @@ impl DecisionTable {
     pub fn decode(body: &[u8]) -> Result<Self, DocumentError> {
         let decode = || {
             let (mut table, rest) = postcard::take_from_bytes::<Self>(body)?;
-            table.take_diversions(rest)?;
+            let rest = table.take_diversions(rest)?;
+            table.take_leases(rest)?;
             Ok(table)
         };
         decode().map_err(|_: DecodeError| DocumentError::Body)
@@ -141,6 +153,38 @@ impl DecisionTable {
         Ok(rest)
     }
 
+    /// The section with the leases, each with the number of its service.
+    pub(crate) fn leases(&self) -> impl Iterator<Item = (u32, ShareLease)> {
+        let services = (0..).zip(&self.services);
+        services.filter_map(|(number, service)| Some((number, service.lease?)))
+    }
+
+    /// Reads that section, if there is one, and returns what follows it.
+    pub(crate) fn take_leases<'b>(&mut self, bytes: &'b [u8]) -> Result<&'b [u8], DecodeError> {
+        if bytes.is_empty() {
+            return Ok(bytes);
+        }
+        let (leases, rest) = postcard::take_from_bytes::<Vec<(u32, ShareLease)>>(bytes)?;
+        for (number, lease) in leases {
+            if let Some(service) = self.services.get_mut(number as usize) {
+                service.lease = Some(lease);
+            }
+        }
+        Ok(rest)
+    }
+
+    /// Whether any share expires without a controller.
+    pub fn has_leases(&self) -> bool {
+        self.leases().next().is_some()
+    }
+
+    /// Treats the expired shares as rolled back, and restores the others.
+    pub(crate) fn follow_lapse(&mut self, lapse: Option<&Lapse>) {
+        for service in &mut self.services {
+            service.follow_lapse(lapse);
+        }
+    }
+
     /// Whether writes to any version are refused.
     pub fn has_freezes(&self) -> bool {
         let mut services = self.services.iter();
@@ -166,6 +210,24 @@ impl DecisionTable {
 }
 
 impl ServiceDecision {
+    fn follow_lapse(&mut self, lapse: Option<&Lapse>) {
+        let Some(lease) = self.lease else {
+            return;
+        };
+        let has_expired = lapse.is_some_and(|it| !it.kept.contains(&lease.group));
+        match (self.share, self.expired) {
+            (Some(share), None) if has_expired => {
+                (self.share, self.expired) = (Some(Share::ZERO), Some(share));
+                self.degraded.push((lease.candidate, lease.stable));
+            }
+            (_, Some(share)) if !has_expired => {
+                (self.share, self.expired) = (Some(share), None);
+                self.degraded.pop();
+            }
+            _ => {}
+        }
+    }
+
     /// The version that takes the requests of a degraded one.
     pub(crate) fn fallback(&self, version: u8) -> Option<u8> {
         let mut degraded = self.degraded.iter();

@@ -58,7 +58,7 @@ pub use sample::{SAMPLED_USERS, SampleLabel, Sampler, sample_of};
 pub use shape::{Content, Shape};
 pub use signal::{Signal, SmokeAnswer};
 pub use statuses::{StatusLabel, statuses_of};
-pub use streams::{Handshake, StreamCheck, StreamKind};
+pub use streams::{Handshake, StreamCheck, StreamKind, StreamOrders};
 pub use tally::{NamedUnits, Tally};
 pub use traffic::{Flow, FlowName, SampledRequest, Traffic};
 pub use users::UserSketch;

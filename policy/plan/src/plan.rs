@@ -21,6 +21,8 @@ use crate::monitoring::{MonitoredService, MonitoringPlan};
 use crate::outcomes::CountingPlan;
 use crate::pins::{Pin, PinPlan};
 use crate::probe::Probe;
+use crate::programs::Programs;
+use crate::refusals::Refusals;
 use crate::request::{Field, RequestView};
 use crate::roles::RolePlan;
 use crate::route_apis::RouteApis;
@@ -93,6 +95,12 @@ pub struct Plan {
     /// The same.
     #[serde(skip)]
     route_apis: Vec<Option<RouteApis>>,
+    /// The same.
+    #[serde(skip)]
+    refusals: Vec<Option<Refusals>>,
+    /// Set while a release may split programs that send a token.
+    #[serde(skip)]
+    pub(crate) programs: Option<Programs>,
     #[serde(skip)]
     slot_note: String,
 }
@@ -179,6 +187,10 @@ impl Plan {
     /// The claim that comes before a service's other sources of a unit.
     pub(crate) fn unit_claim(&self, service: u32) -> Option<&str> {
         self.unit_claims.get(service as usize)?.as_deref()
+    }
+
+    pub(crate) fn refusals(&self, service: u32) -> Option<&Refusals> {
+        self.refusals.get(service as usize)?.as_ref()
     }
 
     pub(crate) fn route_apis(&self, service: u32) -> Option<&RouteApis> {

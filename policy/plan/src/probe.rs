@@ -34,6 +34,9 @@ pub struct Probe {
     /// The same.
     #[serde(skip)]
     pub evidence: Option<BuildEvidence>,
+    /// The same: the cluster of the other slot, which shows how many calls a started slot refuses.
+    #[serde(skip)]
+    pub reference: Option<String>,
 }
 
 /// A `GET`, and the response that means ready.

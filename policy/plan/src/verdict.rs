@@ -71,6 +71,7 @@ pub struct Routed<'a> {
     pub(crate) file_cluster: Option<String>,
     /// Set if the chosen version is a member.
     pub(crate) member: Option<MemberChoice<'a>>,
+    pub(crate) leftovers: Leftovers,
     /// The candidate's share, if a release has decided one.
     pub(crate) decided_share: Option<Share>,
     pub(crate) quotas: &'a mut UsedQuotas,
@@ -161,6 +162,15 @@ impl Choice<'_> {
     }
 }
 
+/// What a client may have cached of a build that was refused.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Leftovers {
+    /// Whether its `If-Modified-Since` may be the date of that build's file.
+    pub(crate) has_date: bool,
+    /// Whether its last page came from that build, whose files and redirects it may keep without asking.
+    pub(crate) has_files: bool,
+}
+
 /// Why a version serves a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Reason {
@@ -218,6 +228,8 @@ pub(crate) enum ResolvedUnit<'a> {
     Header(&'a str, &'a [u8]),
     Cookie(&'a str, &'a [u8]),
     Minted([u8; MINTED_LENGTH]),
+    /// The keyed hash of a program's token.
+    Token([u8; MINTED_LENGTH]),
     Query(&'a str, &'a [u8]),
     Host(&'a [u8]),
     /// The unit of the service that has issued the request's context.
@@ -360,7 +372,7 @@ impl<'a> Routed<'a> {
             Reason::Default if self.choice.page.is_some() || self.choice.is_migrated => false,
             // An undo has given it all users.
             Reason::Default if self.service.rollout.is_none() => {
-                self.plan.counting.is_compared(self.route.service)
+                self.plan.counting.comparison(self.route.service).is_some()
             }
             Reason::Rollout | Reason::Diverted => true,
             Reason::Breaker if self.choice.rollout.is_some() => true,
@@ -450,7 +462,7 @@ impl ResolvedUnit<'_> {
             | Self::Query(_, bytes)
             | Self::Context(bytes, _)
             | Self::Host(bytes) => Some(bytes),
-            Self::Minted(bytes) => Some(bytes),
+            Self::Minted(bytes) | Self::Token(bytes) => Some(bytes),
         }
     }
 }

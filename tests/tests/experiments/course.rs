@@ -104,6 +104,52 @@ async fn decision_outlasts_restarts_and_edits(feed: Feed) -> Result<()> {
 }
 
 #[tokio::test]
+async fn ship_does_not_overrule_a_stop_that_it_has_not_seen() -> Result<()> {
+    Stack::with(&policy(GOAL), async |stack| {
+        command(stack, &["stop"]).await?;
+        let shipped = command(stack, &["ship", "green", "--if-state", "running"]).await;
+        let refusal = shipped.err().map(|it| it.to_string()).unwrap_or_default();
+        ensure!(refusal.contains("your command was not applied"), refusal);
+        users_get(stack, &[false; 60]).await?;
+        command(stack, &["ship", "green", "--if-state", "stopped"]).await?;
+        users_get(stack, &[true; 60]).await
+    })
+    .await
+}
+
+#[tokio::test]
+async fn new_groups_under_an_old_name_start_new_results() -> Result<()> {
+    Stack::with(&policy(GOAL), async |stack| {
+        let controls = |seen: Vec<bool>| seen.iter().filter(|it| !**it).count();
+        let units = |count| [("/goals/0/groups/0/units", json!(count))];
+        let first = controls(visit(stack, 0..60).await?);
+        results_with(stack, &units(first)).await?;
+
+        let renamed = policy(GOAL).replace("name: green", "name: lime");
+        stack.change_policy(&renamed).await?;
+        let second = controls(visit(stack, 100..120).await?);
+        results_with(stack, &units(second)).await?;
+        eventually(SOON, "the old results are readable", async || {
+            let line = [
+                "experiment",
+                "results",
+                "shop",
+                "button",
+                "--previous",
+                "-o",
+                "json",
+            ];
+            let old: serde_json::Value = serde_json::from_str(&ombre(stack, &line).await?)?;
+            let [(pointer, expected)] = units(first);
+            ensure!(old.pointer(pointer) == Some(&expected), "{old}");
+            Ok(())
+        })
+        .await
+    })
+    .await
+}
+
+#[tokio::test]
 async fn users_from_before_the_split_are_exposed_anew() -> Result<()> {
     let split = policy("      goals: [{ name: view, route: pages }]\n");
     let dark = split

@@ -48,8 +48,8 @@ async fn prints(stack: &Stack, arguments: &[&str], parts: &[&str]) -> Result<Str
 }
 
 #[tokio::test]
-async fn harmful_group_is_stopped_if_the_experiment_asks() -> Result<()> {
-    Stack::with(&policy("      on_harm: stop\n"), async |stack| {
+async fn harmful_group_is_stopped() -> Result<()> {
+    Stack::with(&policy(""), async |stack| {
         let load = break_green(stack).await?;
         let stopped = [
             "needs attention",

@@ -203,7 +203,7 @@ mod long {
         )
         .await?;
         host.run(&format!("kill {}", cancelled.id()), "").await?;
-        ends(cancelled, 143, "interrupted").await?;
+        ends(cancelled, 2, "interrupted").await?;
         ends(slow, 0, "build slow is promoted, and stable on home").await?;
         host.rests_on("slow").await?;
 

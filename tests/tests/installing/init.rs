@@ -1,14 +1,36 @@
 //! `ombre init` on a user's files, and the real Envoy on what it writes.
 
+/// Runs each of these functions as a test with the wasm filter, and as one with the module.
+macro_rules! with_both_filters {
+    ($($test:ident),*) => {$(
+        mod $test {
+            use super::*;
+
+            #[tokio::test(flavor = "multi_thread")]
+            async fn wasm() -> Result<()> {
+                $test(FilterKind::Wasm).await
+            }
+
+            #[tokio::test(flavor = "multi_thread")]
+            async fn module() -> Result<()> {
+                $test(FilterKind::Module).await
+            }
+        }
+    )*};
+}
+
 mod api_version;
 mod canary;
 mod cap;
 mod chain;
+mod clients;
 mod container;
 mod conversion;
 mod evidence;
+mod expiry;
 mod harm;
 mod lanes;
+mod leaks;
 mod machine_off;
 mod marks;
 mod members;

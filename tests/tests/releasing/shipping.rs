@@ -14,6 +14,7 @@ mod recipes;
 mod records;
 mod signals;
 mod smoke;
+mod stopping;
 mod stores;
 mod upgrades;
 pub(crate) mod verdicts;

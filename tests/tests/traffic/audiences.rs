@@ -232,7 +232,7 @@ async fn rollout_ramps_among_its_audience_only() -> Result<()> {
     Stack::with(&policy, async |stack| {
         let vary =
             async || anyhow::Ok(stack.ask(&page(&[])).await?.all("vary").collect::<String>());
-        ensure!(vary().await?.is_empty());
+        ensure!(vary().await? == "accept, x-api-version");
         let mut before = BTreeSet::new();
         for (share, expected) in [(10.0, 8..=35), (50.0, 80..=120), (100.0, 200..=200)] {
             set_weight(stack, share).await?;

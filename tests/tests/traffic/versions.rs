@@ -35,6 +35,36 @@ fn colored(color: &str) -> Ask {
 }
 
 #[tokio::test]
+async fn unknown_minor_stays_within_its_major() -> Result<()> {
+    let versions = ["1.0", "1.2", "2.0", "2.1"];
+    let versions = versions.map(|name| format!("{{ name: '{name}', cluster: demo_v1 }}"));
+    let policy = shop("'1.0'", &format!("[{}]", versions.join(", ")), "");
+    let gets = async |stack: &Stack, asked: &str, expected: &str| {
+        let request = Ask::get("/shop/a").header("x-api-version", asked);
+        let answer = stack.ask(&request).await?;
+        let is_served = answer.status == 200 && answer.decision("version") == Some(expected);
+        ensure!(
+            is_served || answer.status.to_string() == expected,
+            "{asked}: {}",
+            answer.seen()
+        );
+        Ok(())
+    };
+    Stack::with(&policy, async |stack| {
+        for (asked, expected) in [("2.2", "2.1"), ("1.1", "1.2"), ("latest", "1.0")] {
+            gets(stack, asked, expected).await?;
+        }
+        let rejecting = format!("{policy}    on_unknown: reject\n");
+        stack.change_policy(&rejecting).await?;
+        for (asked, expected) in [("1.1", "1.2"), ("latest", "400"), ("2024-05-01", "400")] {
+            gets(stack, asked, expected).await?;
+        }
+        Ok(())
+    })
+    .await
+}
+
+#[tokio::test]
 async fn names_reach_upstreams_as_they_are_written() -> Result<()> {
     let names = [
         "1.4.2",

@@ -22,6 +22,8 @@ export const OFFERED: Record<Schema["SlotUsage"], BuildAction[]> = {
   failed: ["reserve", "retry"],
 };
 
+const described = ({ name, build }: Schema["SlotsView"]["spare"]) => (build ? `build ${build} on ${name}` : name);
+
 export function BuildDialog(props: { action: BuildAction; slots: Schema["SlotsView"]; close: () => void }) {
   const { action, close } = props;
   // The slots may swap while the dialog is open. The controller then refuses the release.
@@ -31,7 +33,9 @@ export function BuildDialog(props: { action: BuildAction; slots: Schema["SlotsVi
   const act = async (reason: string) => {
     const command = action === "retry" ? "release" : action;
     const target = command === "release" && { build: build.trim(), slot: spare.name, retry: action === "retry" };
-    const after = await send<"build_command">("POST", `services/${service}/builds`, { command, ...target, reason });
+    // An undo that names its build is the same however many operators send it.
+    const body = { command, ...target, ...(command === "undo" && { build: spare.build }), reason };
+    const after = await send<"build_command">("POST", `services/${service}/builds`, body);
     const isKnown = target && after.usage !== "candidate";
     return `${service}: ${isKnown ? "this build was already released; " : ""}${after.text}.`;
   };
@@ -39,7 +43,7 @@ export function BuildDialog(props: { action: BuildAction; slots: Schema["SlotsVi
     reserve: `No pipeline can deploy to ${spare.name} for 30 minutes, and you can no longer return to its current build.`,
     release: `The build that you have deployed to ${spare.name} becomes the candidate.`,
     retry: `Build ${build} on ${spare.name} starts its ramp again.`,
-    undo: `All users return from ${stable.name} to ${spare.name} at once.`,
+    undo: `All users return from ${described(stable)} to ${described(spare)} at once.`,
   };
   return (
     <ReasonDialog title={`${verb}: ${service}`} isDrastic={action === "undo"} {...{ verb, reasons, act, close }}>

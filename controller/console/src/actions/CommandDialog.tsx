@@ -5,7 +5,7 @@ import { type ApiError, get, send } from "../api/client";
 import type { Resource } from "../api/resource";
 import { type Release, type Schema, detailOf } from "../api/types";
 import { share } from "../format";
-import { Bar, Phase } from "../parts/Badge";
+import { Bar, PHASE_TONES, Phase } from "../parts/Badge";
 import { Diagnostic, Sentence } from "../parts/Text";
 import { COMMANDS, type CommandName, isHeld } from "./commands";
 import { ReasonDialog } from "./ReasonDialog";
@@ -19,15 +19,19 @@ export interface Intent {
 export function CommandDialog({ name, release, close }: Intent & { close: () => void }) {
   const [seen, setSeen] = useState(release);
   const [weight, setWeight] = useState(String(release.share));
+  const [force, setForce] = useState(false);
   const { verb, effect, reasons } = COMMANDS[name];
   const path = `services/${seen.service}`;
   const command = commandFor(name, Number(weight));
   const after = usePreview(seen, command);
+  // The ramp may take a step while an operator types, and is then all the more to be stopped.
+  const isStop = name === "rollback" || name === "pause";
+  const basis = isStop ? subject : essence;
 
   const refuseIfChanged = async () => {
     // A rollback must not depend on a read.
     const now = await (name === "rollback" ? get<"service">(path, 1000).catch(() => seen) : get<"service">(path));
-    if (essence(now) === essence(seen)) return;
+    if (basis(now) === basis(seen)) return;
     setSeen(now);
     throw new Error(
       `${await whoWasFaster(now)}. Your command was not applied. Confirm again to apply it to the new state.`,
@@ -36,7 +40,7 @@ export function CommandDialog({ name, release, close }: Intent & { close: () => 
   const act = async (reason: string) => {
     // The controller checks phase and share together with the command. Build and holds can only be checked before it.
     await refuseIfChanged();
-    const body = { command, reason, if_phase: seen.phase, if_weight: seen.share };
+    const body = { command, reason, force, ...(!isStop && { if_phase: seen.phase, if_weight: seen.share }) };
     const answer = await send<"command">("POST", `${path}/commands`, body).catch(async (error: ApiError) => {
       if (error.status === 409) await refuseIfChanged();
       throw error;
@@ -59,6 +63,12 @@ export function CommandDialog({ name, release, close }: Intent & { close: () => 
             value={weight}
             onInput={(event) => setWeight(event.currentTarget.value)}
           />
+        </label>
+      )}
+      {name === "set_weight" && hasFailed(seen) && (
+        <label>
+          <input type="checkbox" checked={force} onChange={(event) => setForce(event.currentTarget.checked)} />
+          Give it users even if it has failed
         </label>
       )}
       <div id="preview" class="preview" aria-live="polite">
@@ -93,7 +103,7 @@ function Standing({ label, release }: { label: string; release: Release }) {
     <p class="standing">
       <b>{label}</b>{" "}
       <span>
-        <Phase phase={release.phase} holds={release.holds} />
+        <Phase phase={release.phase} holds={release.holds} share={release.share} />
       </span>{" "}
       <Bar percent={release.share} />{" "}
       <span>
@@ -116,6 +126,11 @@ function usePreview(seen: Release, command: Schema["Command"]) {
   }, [seen, JSON.stringify(command)]);
   return preview;
 }
+
+const hasFailed = ({ phase }: Release) => PHASE_TONES[phase] === "bad";
+
+/** What a stop is meant for. */
+const subject = (release: Release) => [release.candidate, release.build_id, hasFailed(release)].join();
 
 /** What a decision about a release rests on. The text of a pause says whose it is. */
 function essence(release: Release) {

@@ -39,7 +39,11 @@ export function ExperimentDialog(props: { command: Action; experiment: Experimen
   const { verb, reasons } = ACTIONS[command];
   const act = async (reason: string) => {
     const path = `services/${service}/experiments/${name}/commands`;
-    const after = await send<"experiment_command">("POST", path, { command, group: group || null, reason });
+    // A stop always applies. Nothing else may overrule one that the operator has not seen.
+    const stopped = seen.groups.filter((it) => it.stopped).map((it) => it.name);
+    const precondition = command !== "stop" && { if_state: seen.state, if_stopped: stopped };
+    const body = { command, group: group || null, reason, ...precondition };
+    const after = await send<"experiment_command">("POST", path, body);
     if (after.serves) return `${name} is ${after.state}, and all participants get ${after.serves}.`;
     return group ? `Group ${group} of ${name} is stopped.` : `${name} is running again.`;
   };

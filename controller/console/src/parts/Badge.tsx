@@ -7,7 +7,7 @@ import { Age } from "./Text";
 
 export type Tone = "bad" | "warn" | "moving" | "good" | "plain";
 
-type State = Pick<Release, "phase"> & Partial<Pick<Release, "holds" | "needs_person">>;
+type State = Pick<Release, "phase"> & Partial<Pick<Release, "holds" | "needs_person" | "share">>;
 
 export const PHASE_TONES: Record<Schema["PhaseName"], Tone> = {
   aborted: "bad",
@@ -32,11 +32,18 @@ export function Badge({ tone, children }: { tone: Tone; children: ComponentChild
 const isOnHold = ({ phase, needs_person, holds }: State) =>
   phase === "ramping" && !!needs_person?.some((text) => !holds?.some((hold) => hold.text === text));
 
-export const toneOf = (release: State) => (isOnHold(release) ? "warn" : PHASE_TONES[release.phase]);
+/** A candidate that keeps a share is not promoted. */
+const isHeld = ({ phase, share = 100 }: State) => phase === "stable" && share < 100;
+
+export function toneOf(release: State): Tone {
+  if (isOnHold(release)) return "warn";
+  return isHeld(release) ? "moving" : PHASE_TONES[release.phase];
+}
 
 export function Phase(release: State) {
   const { phase, holds } = release;
   if (isOnHold(release)) return <Badge tone="warn">on hold</Badge>;
+  if (isHeld(release)) return <Badge tone="plain">held</Badge>;
   if (phase === "ramping" && holds?.some(({ by }) => by === "paused")) return <Badge tone="plain">paused</Badge>;
   return <Badge tone={PHASE_TONES[phase]}>{words(phase)}</Badge>;
 }

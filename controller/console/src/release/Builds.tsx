@@ -9,9 +9,12 @@ import { Verbatim } from "../parts/Text";
 
 export function Builds({ view, mayOperate }: { view: Schema["BuildsStatus"]; mayOperate: boolean }) {
   const [action, setAction] = useState<BuildAction>();
+  // Undoing an undo would bring the bad build back.
+  const isUndone = view.builds.some(({ id, state }) => id === view.spare.build && state === "undone");
+  const offered = OFFERED[view.can_undo ? "previous" : view.usage].filter((name) => name !== "undo" || !isUndone);
   const buttons = mayOperate && (
     <div class="buttons">
-      {OFFERED[view.can_undo ? "previous" : view.usage].map((name) => (
+      {offered.map((name) => (
         <button key={name} onClick={() => setAction(name)}>
           {BUILD_ACTIONS[name].verb}
         </button>

@@ -12,7 +12,7 @@ use ombre_release::duration::Millis;
 use crate::access::Principal;
 use crate::api::commands::signature;
 use crate::api::errors::ApiError;
-use crate::releases::{AuthorizedRequest, Intent, JobOptions};
+use crate::releases::{AuthorizedRequest, Intent, Interruption, JobOptions};
 
 #[derive(Clone, Copy)]
 struct Query<'a>(&'a str);
@@ -36,7 +36,12 @@ impl<'a> Query<'a> {
             Some("stop") => Intent::StopLease,
             Some("renew") if self.has("heartbeat") => Intent::Heartbeat,
             Some("renew") => self.renewal(build)?,
-            Some("end") => Intent::Abandon,
+            Some("end") => match self.get("signal").as_deref() {
+                None => Intent::Abandon,
+                Some("int") => Intent::Interrupt(Interruption::ByOperator),
+                Some("term") => Intent::Interrupt(Interruption::BySystem),
+                Some(_) => return Err(ApiError::bad_request("`signal` must be `int` or `term`")),
+            },
             Some(_) => {
                 return Err(ApiError::bad_request(
                     "`lease` must be `take`, `stop`, `renew` or `end`",

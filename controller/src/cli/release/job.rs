@@ -171,6 +171,13 @@ impl Job<'_> {
             |it: &anyhow::Error| it.is::<Interrupted>() || it.is::<CommandInterrupted>();
         let is_cut_short =
             self.pipeline.polling.is_late() || result.as_ref().is_err_and(is_interrupted);
+        let may_ramp = matches!(
+            self.runner.step(),
+            Step::Release | Step::Follow | Step::Reserve
+        );
+        if may_ramp && !self.pipeline.args.step.undo {
+            result = result.or_else(|error| self.pipeline.stop_release(error));
+        }
         let task = self.leased_task();
         if task.is_some() || is_cut_short || matches!(result, Ok(Ended::TimeUp)) {
             let Pipeline { sender, args, .. } = &self.pipeline;

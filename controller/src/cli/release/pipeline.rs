@@ -7,12 +7,14 @@ use anyhow::{Context, bail, ensure};
 use ombre_api::builds::{BuildAction, BuildsStatus};
 use ombre_plan::share::Share;
 use ombre_release::builds::{BuildState, HomeState, RollState, Slot};
+use ombre_release::duration::Millis;
 use ombre_release::machine::PhaseName;
 
 use super::args::ReleaseArgs;
 use super::sender::Sender;
 use crate::cli::build_outcome;
 use crate::cli::exit::Ended;
+use crate::cli::interrupts::{Interrupted, Interrupts};
 use crate::cli::output::OutputFormat;
 use crate::cli::polling::{Polling, Progress, UNAPPLIED};
 use crate::cli::propagation::Followers;
@@ -23,6 +25,8 @@ use crate::runner::ends_job;
 /// How long an undo waits for requests that prove it. The controller keeps watching after that.
 const PROOF: Duration = Duration::from_secs(5);
 const PROOF_WHILE_WAITING: Duration = Duration::from_secs(30);
+/// How long a signal waits for the rollback. After SIGTERM, home first has to show that it can serve the users.
+const STOPPING: Millis = Millis::from_secs(60);
 
 pub(super) struct Pipeline<'a> {
     pub(super) args: &'a ReleaseArgs,
@@ -63,11 +67,38 @@ impl<'a> Pipeline<'a> {
             let status = self.confirm_switch(switched)?;
             return self.report_switch(&status, &wanted);
         }
+        if step.waits() {
+            self.polling.end_on(Interrupts::listen()?);
+        }
         // A script passes on what `--idle` has printed, which may be nothing.
-        let status = self.send(
-            BuildAction::Release,
-            step.slot.as_deref().filter(|slot| !slot.is_empty()),
-        )?;
+        let slot = step.slot.as_deref().filter(|slot| !slot.is_empty());
+        let followed = self
+            .send(BuildAction::Release, slot)
+            .and_then(|status| self.follow(status));
+        match followed {
+            Ok((status, ended)) => self.report(&status, ended),
+            Err(error) => self.stop_release(error),
+        }
+    }
+
+    /// Takes an unpromoted build along if the error is a signal, and reports its rollback.
+    pub(super) fn stop_release(&mut self, error: anyhow::Error) -> anyhow::Result<Ended> {
+        let Some(&Interrupted(signal)) = error.downcast_ref() else {
+            return Err(error);
+        };
+        self.polling.restart(STOPPING);
+        let status = match self.sender.interrupt(signal, &mut self.polling) {
+            Ok(status) => status,
+            Err(cause) => {
+                let text = format_args!("the release may still be running: {cause:#}");
+                self.output.warn(text);
+                return Err(error);
+            }
+        };
+        let build = status.view.build(self.build());
+        if build.is_none_or(|it| it.state != BuildState::Failed) {
+            return Err(error);
+        }
         let (status, ended) = self.follow(status)?;
         self.report(&status, ended)
     }
@@ -176,6 +207,9 @@ impl<'a> Pipeline<'a> {
             }
             let roll = status.roll_of(Some(&id));
             let progress = match (state(&status), release) {
+                (Some(BuildState::Failed), _) if step.waits() && status.closing_streams => {
+                    Progress::waiting(format!("closing the streams of build {id}"))
+                }
                 (None | Some(BuildState::Failed | BuildState::Undone), _) => {
                     Progress::Ended(Ended::Otherwise)
                 }

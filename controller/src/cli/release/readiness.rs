@@ -12,8 +12,9 @@ use crate::cli::exit::Ended;
 use crate::cli::polling::{Polling, Progress};
 use crate::terminal::escaped;
 
-const TIMEOUT: Millis = Millis::from_secs(30);
-const TIMEOUT_WITH_URL: Millis = Millis::from_secs(300);
+const TIMEOUT: Millis = Millis::from_secs(300);
+/// The default probe waits only this long for a slot that shows no sign of starting.
+const PATIENCE: Millis = Millis::from_secs(30);
 /// Connected filters that report no result for this long do not probe.
 const FIRST_RESULT: Duration = Duration::from_secs(8);
 /// By default, a hotfix waits this long for the rest of a slot that is partly ready, which may still be starting.
@@ -31,16 +32,15 @@ struct Obstacle {
     partly_ready: Option<Instant>,
     /// Whether its response shows another build.
     is_stale: bool,
+    /// When it last seemed to be starting.
+    starting: Option<Instant>,
 }
 
 /// The default probe lacks the route's host and rewrites, so its failure leaves the decision to real requests.
 pub(super) fn wait(sender: &Sender<'_>, slot: &str, polling: &mut Polling) -> anyhow::Result<()> {
     let step = &sender.args.step;
-    let timeout = step.ready_timeout.unwrap_or(if step.ready.is_some() {
-        TIMEOUT_WITH_URL
-    } else {
-        TIMEOUT
-    });
+    let mut timeout = step.ready_timeout.unwrap_or(TIMEOUT);
+    let is_impatient = step.ready.is_none() && step.ready_timeout.is_none();
     let mut started = Instant::now();
     let (mut known, mut obstacle) = (started, Obstacle::default());
     let is_hotfix = step.urgent || step.force;
@@ -55,6 +55,9 @@ pub(super) fn wait(sender: &Sender<'_>, slot: &str, polling: &mut Polling) -> an
             ));
         };
         obstacle.follow(&status);
+        if is_impatient {
+            timeout = obstacle.patience(started);
+        }
         let readiness = match (status.view.envoys.serving, status.readiness) {
             (1.., Readiness::Unknown) if known.elapsed() < FIRST_RESULT => Readiness::Unready,
             (serving, readiness) => {
@@ -101,6 +104,9 @@ pub(super) fn wait(sender: &Sender<'_>, slot: &str, polling: &mut Polling) -> an
         (Readiness::Unknown, Some(_)) => bail!(
             "no Envoy probes {slot} (`--ready` needs its cluster, and a controller and a filter of this version)"
         ),
+        (Readiness::Unready, None) if is_partly_ready => polling.output.warn(format_args!(
+            "{slot} is only partly ready after {timeout}{last}, so its first requests decide"
+        )),
         (Readiness::Unready, None) => polling.output.warn(format_args!(
             "{slot} has not answered within {timeout}{last}, so its first requests decide. To wait longer, pass `--ready URL`"
         )),
@@ -113,10 +119,23 @@ impl Obstacle {
     fn follow(&mut self, status: &BuildsStatus) {
         self.last_status = status.probe_status.or(self.last_status);
         self.is_stale = status.stale_build;
+        self.starting = status.starting.then(Instant::now).or(self.starting);
         self.envoys.clone_from(&status.unready_envoys);
         self.partly_ready = status
             .partly_ready
             .then(|| self.partly_ready.unwrap_or_else(Instant::now));
+    }
+
+    /// How long the default probe waits, counted from `started`.
+    fn patience(&self, started: Instant) -> Millis {
+        let patience = Duration::from_millis(PATIENCE.get());
+        match self.starting {
+            Some(at) if at.elapsed() < patience => TIMEOUT,
+            Some(at) => {
+                Millis::from_secs((at.saturating_duration_since(started) + patience).as_secs())
+            }
+            None => PATIENCE,
+        }
     }
 
     /// Such as ` at Envoy edge-2 (last status: 503)`.

@@ -8,6 +8,7 @@ use ombre_api::error::ErrorCode;
 use ombre_plan::token::TokenHash;
 use ombre_release::duration::Millis;
 use reqwest::StatusCode;
+use rustix::process::Signal;
 
 use super::args::ReleaseArgs;
 use crate::cli::controller_client::{ControllerClient, Refused, service_path, typed};
@@ -138,6 +139,22 @@ impl<'a> Sender<'a> {
         self.post(&self.request, "lease=end")
     }
 
+    /// The same after a signal. Waits until the build is rolled back, or known to stay.
+    pub(super) fn interrupt(
+        &self,
+        signal: Signal,
+        polling: &mut Polling,
+    ) -> anyhow::Result<BuildsStatus> {
+        let name = if signal == Signal::INT { "int" } else { "term" };
+        let request = BuildCommandRequest {
+            command: BuildAction::Reserve,
+            ..self.request.clone()
+        };
+        self.repeat(polling, Repeat::WhileBusy, |_| {
+            self.post(&request, &format!("lease=end&signal={name}"))
+        })
+    }
+
     fn send_with_lease(
         &self,
         lease: &str,
@@ -148,7 +165,7 @@ impl<'a> Sender<'a> {
         let repeat = match request.command {
             // A build that is deployed already cannot wait for its turn: the idle slot will be the other one then.
             BuildAction::Reserve if step.waits() => Repeat::UntilFree,
-            // A second undo that names no build would undo the first.
+            // Without a build, a repetition might undo a release that has come in between.
             BuildAction::Undo if request.build.is_none() && request.slot.is_none() => {
                 Repeat::Refused
             }

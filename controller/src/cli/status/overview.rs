@@ -57,7 +57,7 @@ fn services(
             service.name.clone(),
             measured.unwrap_or_else(|| traffic(&service.traffic)),
             age(release.map(|it| it.since), now),
-            optional(release.map(|it| <&str>::from(it.phase))),
+            optional(release.map(|it| it.phase.shown(it.share))),
             line(service, release),
         ]);
     }

@@ -91,7 +91,7 @@ impl ReleaseTallies {
             candidate_users: self.candidate.users(),
             stable_users: self.stable.users(),
             envoys: envoys.collect(),
-            exemplars: self.candidate.exemplars().to_vec(),
+            exemplars: Vec::from_iter(self.candidate.exemplars().iter().map(|it| it.redacted())),
         };
         details.envoys.sort_by(|a, b| a.node.cmp(&b.node));
         (details != Details::default()).then_some(details)

@@ -23,6 +23,9 @@ pub(crate) enum InterveneError {
     /// An edit of the policy came first.
     #[error("the experiment was just removed from the policy")]
     Gone,
+    /// Another command came first.
+    #[error("another command has just changed it, so this one was not applied")]
+    Changed,
     /// Its state or its groups do not allow it.
     #[error(transparent)]
     Refused(#[from] InterventionError),
@@ -56,6 +59,9 @@ impl Publisher {
             .experiment(&seen.service, &seen.name)
             .ok_or(InterveneError::Gone)?;
         let decided = spec.interventions.with(change, by, &spec.group_names())?;
+        if matches!(change, Intervention::Ship(_)) && spec.interventions != seen.interventions {
+            return Err(InterveneError::Changed);
+        }
         let slots = spec.decided(&active.compiled.slots, decided);
         let history = BTreeMap::from([(spec.service.clone(), vec![entry])]);
         Ok(self.replan(&mut state, &active, &slots, history)?)
@@ -147,7 +153,7 @@ impl State {
         if !compiled.experiments.is_empty() || compiled.policy.chain_members().next().is_some() {
             slots.secret = slots.secret.or_else(secret);
         }
-        if compiled.policy.compares_json() {
+        if compiled.policy.needs_json_secret() {
             // Where the first secret has keyed the hashes so far, they stay the same.
             slots.json_secret = slots.json_secret.or(slots.secret).or_else(secret);
         }

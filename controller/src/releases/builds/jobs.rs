@@ -3,7 +3,7 @@
 use ombre_api::builds::BuildsStatus;
 
 use ombre_release::builds::Slots;
-use ombre_release::duration::Moment;
+use ombre_release::duration::{Millis, Moment};
 
 use ombre_release::jobs::{Effect, Event, JobTable, LEASE, RollbackCause};
 use ombre_release::machine::{Command, CommandRequest, Expected, Release};
@@ -14,6 +14,9 @@ use crate::release_log::Dismissal;
 use crate::releases::sentences::jobs as sentences;
 use crate::releases::sentences::roll::interruption_alert;
 use crate::releases::{CommandError, Engine, Handle, Message};
+
+/// Filters have closed the streams of a refused build within this time, but for those that they leave open.
+const CLOSING: Millis = Millis::from_secs(15);
 
 /// An operator's request to end the jobs of a build.
 #[derive(Debug)]
@@ -87,7 +90,11 @@ impl Handle {
             status.unready_envoys = signals.unready_envoys(&probing, slots.deployed());
             status.stale_build = signals.is_stale(&probing, slots.deployed());
             status.partly_ready = signals.is_partly_ready(&probing, slots.deployed());
+            status.starting = signals.is_starting(&probing, slots.deployed());
         }
+        let failed = slots.own(release).and_then(|it| it.failed);
+        status.closing_streams = failed.is_some_and(|at| self.now().since(at) < CLOSING)
+            && self.signals(service).has_streams(&slots.spare);
         let is_unproven = self.stable_trial(service).is_some_and(|it| !it.is_proven());
         status.on_trial = is_unproven && slots.is_on_trial(self.now());
     }

@@ -125,6 +125,8 @@ pub(crate) enum Intent {
     Test(TokenHash, Millis),
     /// The job leaves without a release, or before its end.
     Abandon,
+    /// A signal has ended the job, which takes its unpromoted build along.
+    Interrupt(Interruption),
     /// The job of this release is going to send heartbeats.
     Attended,
     /// The job still waits for its verdict.
@@ -136,6 +138,15 @@ pub(crate) enum Intent {
         slot: String,
         build: Option<String>,
     },
+}
+
+/// Who has ended a job with a signal.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Interruption {
+    /// SIGINT: a person, who may have seen what ombre cannot.
+    ByOperator,
+    /// SIGTERM, which also comes from the timeout of a CI.
+    BySystem,
 }
 
 /// Why the slots stay as they are.

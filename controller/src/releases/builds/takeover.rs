@@ -219,7 +219,21 @@ fn takeover_of(member: &Member, slots: Option<&Slots>) -> Takeover {
     let release = &member.release;
     let needs_job =
         slots.is_some_and(|it| it.home_state(Some(release)) == Some(HomeState::Serving));
-    let is_automatic = member.spec.rules.ramp == Ramp::Automatic
+    let is_stuck =
+        release.shared_fault.is_some() || release.stable_failed.is_some() || release.record.stalled;
+    if member.terms.is_return && !is_stuck || release.is_out() {
+        Takeover::Never
+    } else if needs_job && is_automatic(member) {
+        Takeover::IfAbandoned
+    } else {
+        Takeover::ByHotfix
+    }
+}
+
+/// Whether a release goes on without an operator.
+pub(super) fn is_automatic(member: &Member) -> bool {
+    let release = &member.release;
+    member.spec.rules.ramp == Ramp::Automatic
         && (release.promoted
             || release.has_passed_cap()
             || matches!(
@@ -227,14 +241,5 @@ fn takeover_of(member: &Member, slots: Option<&Slots>) -> Takeover {
                 PhaseName::Ramping | PhaseName::Suspect
             ))
         && release.paused.is_none()
-        && release.approval.ready.is_none();
-    let is_stuck =
-        release.shared_fault.is_some() || release.stable_failed.is_some() || release.record.stalled;
-    if member.terms.is_return && !is_stuck || release.is_out() {
-        Takeover::Never
-    } else if needs_job && is_automatic {
-        Takeover::IfAbandoned
-    } else {
-        Takeover::ByHotfix
-    }
+        && release.approval.ready.is_none()
 }

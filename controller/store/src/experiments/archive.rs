@@ -28,11 +28,12 @@ impl ExperimentStore {
         })
     }
 
-    /// The results that were last archived under a name.
-    pub fn archived(&self, name: &str) -> Result<Option<String>, StoreError> {
-        let sql = "SELECT results FROM experiment_archive WHERE name = ?1 ORDER BY at DESC LIMIT 1";
+    /// The results that were last archived under a name, by another run than the `current` one.
+    pub fn archived(&self, name: &str, current: Option<u64>) -> Result<Option<String>, StoreError> {
+        let sql = "SELECT results FROM experiment_archive WHERE name = ?1 AND run <> ?2 ORDER BY at DESC LIMIT 1";
+        let current = current.map_or(-1, signed);
         self.database
-            .read(|db| db.query_first(sql, &[&name], |row| row.get(0)))
+            .read(|db| db.query_first(sql, &[&name, &current], |row| row.get(0)))
     }
 }
 

@@ -347,7 +347,7 @@ fn third_schema_keeps_its_events(upgrade: impl Fn() -> ExperimentStore) {
     let restored = ExperimentStore::open(dir.path()).unwrap();
     backup_comes_back(&store, &restored);
     assert_eq!(
-        restored.archived("shop/button").unwrap().unwrap(),
+        restored.archived("shop/button", None).unwrap().unwrap(),
         "results"
     );
 
@@ -365,7 +365,7 @@ fn third_schema_keeps_its_events(upgrade: impl Fn() -> ExperimentStore) {
 
     let later = Moment::from_unix_millis(9_000_000);
     store.retain(&[], later, later).unwrap();
-    assert_eq!(store.archived("shop/button").unwrap(), None);
+    assert_eq!(store.archived("shop/button", None).unwrap(), None);
 }
 
 #[test]

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 pub use ombre_api::history::EntryKind;
 use ombre_api::history::HistoryEvent;
 pub use ombre_api::records::HistoryEntry;
+use ombre_plan::outcomes::Exemplar;
 use ombre_release::duration::Moment;
 use serde::Deserialize;
 use serde_json::Value;
@@ -232,7 +233,9 @@ const fn usual_limit() -> u32 {
 }
 
 fn entry(row: &Row<'_>) -> SqlResult<HistoryEntry> {
-    let detail: String = row.get(6)?;
+    let text: String = row.get(6)?;
+    let mut detail = serde_json::from_str(&text).unwrap_or(Value::String(text));
+    redact_exemplars(&mut detail);
     Ok(HistoryEntry {
         id: unsigned(row.get(0)?),
         at: moment(row, 1)?,
@@ -240,6 +243,24 @@ fn entry(row: &Row<'_>) -> SqlResult<HistoryEntry> {
         kind: row.get(3)?,
         actor: row.get(4)?,
         reason: row.get(5)?,
-        detail: serde_json::from_str(&detail).unwrap_or(Value::String(detail)),
+        detail,
     })
+}
+
+/// Releases before 0.8.0 have stored the whole paths of failed requests, which may have tokens.
+fn redact_exemplars(detail: &mut Value) {
+    for (key, value) in detail.as_object_mut().into_iter().flatten() {
+        match value.as_array_mut().filter(|_| key == "exemplars") {
+            Some(exemplars) => exemplars.iter_mut().for_each(redact),
+            None => redact_exemplars(value),
+        }
+    }
+}
+
+fn redact(stored: &mut Value) {
+    if let Ok(exemplar) = Exemplar::deserialize(&*stored)
+        && let Some(path) = stored.get_mut("path")
+    {
+        *path = exemplar.redacted().path.into();
+    }
 }

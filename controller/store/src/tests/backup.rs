@@ -108,7 +108,10 @@ fn restore_fills_an_empty_directory() {
     let (store, file) = backed_up(base.path(), 5);
     let other = base.path().join("other");
     Store::restore(&other, &file).unwrap();
-    assert_eq!(names(&other), ["ombre.db", "reserve", "state.lock"]);
+    assert_eq!(
+        names(&other),
+        [".gitignore", "ombre.db", "reserve", "state.lock"]
+    );
     assert!(contents(&Store::open(&other).unwrap()) == contents(&store));
 }
 

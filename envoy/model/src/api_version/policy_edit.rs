@@ -10,7 +10,8 @@ use crate::edits::{Edit, applied};
 use crate::flags::FlagError;
 use crate::text::{block, is_json, rewritten, scalar};
 
-const ROUTE: &str = "/api/{version}/{*rest}";
+/// Without the `v`, a number there may be an ID, as in `/api/2/envelope`.
+const ROUTE: &str = "/api/{version:[vV][0-9.]+}/{*rest}";
 /// How a first policy without a canary offers `degrade`.
 const OFFERED_DEGRADE: &str = "# degrade: {}";
 const CORS: &str = "a CORS preflight names no version in its headers, and ombre's own answers have no CORS headers: if pages of other origins call this API, use Envoy's `cors` filter, as in \"Browsers\" in docs/routing/versions.md";

@@ -195,6 +195,12 @@ impl<'v> Reader<'v> {
                 "a policy needs cluster names of at most 256 visible ASCII characters"
             } else if names.len() < found.len() {
                 "it splits one cluster into subsets"
+            } else if route.has("route.metadata_match")
+                || settings.clone().any(|entry| entry.has("metadata_match"))
+            {
+                "its `metadata_match` picks some hosts of a cluster, which a release would bypass"
+            } else if self.is_switched(route) {
+                "`layered_runtime` may override its `runtime_fraction`"
             } else if settings.any(|entry| entry.has("typed_per_filter_config")) {
                 "its clusters have filter settings of their own"
             } else if has("header_name") || has("use_hash_policy") {
@@ -227,7 +233,7 @@ impl<'v> Reader<'v> {
             && !rest.part.has("match.runtime_fraction")
             && some.cluster != others.cluster
             && !self.reserved.contains_key(some.cluster)
-            && !self.is_overridden(fraction.text("runtime_key"));
+            && !self.is_switched(&first.part);
         let unit = fraction
             .get("default_value.denominator")
             .map(|unit| unit.value.to_string().to_ascii_uppercase());
@@ -245,6 +251,15 @@ impl<'v> Reader<'v> {
             ..to.clone()
         };
         is_fixed.then(|| vec![weighted(others, all - weight), weighted(some, weight)])
+    }
+
+    /// With an admin layer, an operator can set the key of a fraction at any time.
+    fn is_switched(&self, route: &Part<'v>) -> bool {
+        let Some(fraction) = route.get("match.runtime_fraction") else {
+            return false;
+        };
+        let key = fraction.text("runtime_key");
+        self.is_overridden(key) || key.is_some() && self.runtime.contains("admin")
     }
 
     /// Keys of the runtime may be nested, and its files are not at hand.

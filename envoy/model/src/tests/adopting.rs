@@ -241,6 +241,15 @@ fn routes_follow_their_service_or_are_named() {
             "",
         ),
         (
+            "subset of hosts",
+            json!([
+                with(header(route("/", "a")), "route.metadata_match", json!({})),
+                route("/", "b")
+            ]),
+            "a b>b",
+            "`metadata_match`",
+        ),
+        (
             "cluster from a header",
             json!([{ "match": { "path": "/a" }, "route": { "cluster_header": "to" } }, route("/", "a")]),
             "! a>a",
@@ -272,6 +281,23 @@ fn routes_follow_their_service_or_are_named() {
             "{name}"
         );
     }
+}
+
+#[test]
+fn fraction_that_an_operator_can_switch_is_left_to_envoy() {
+    let fraction = json!({ "default_value": { "numerator": 100 }, "runtime_key": "new_a" });
+    let switch = with(route("/", "a_v2"), "match.runtime_fraction", fraction);
+    let plain = envoy(&[], &json!([switch, route("/", "a_v1")]));
+    let layers = json!([{ "name": "overrides", "admin_layer": {} }]);
+    let config = with(
+        serde_saphyr::from_str(&plain).unwrap(),
+        "layered_runtime.layers",
+        layers,
+    );
+    assert_eq!(adopt(&plain).left, "");
+    let found = adopt(&config.to_string());
+    assert!(found.left.contains("`runtime_fraction`"), "{}", found.left);
+    assert!(found.envoy.contains("new_a"), "{}", found.envoy);
 }
 
 #[test]

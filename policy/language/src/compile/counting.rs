@@ -79,9 +79,14 @@ pub(super) fn add_checks(plan: &mut PlanBuilder, service: &Service, stored: &Slo
         };
         for slot in probed {
             let call = (probing.request.clone(), options);
+            let other = if *slot == slots.stable {
+                &slots.spare
+            } else {
+                &slots.stable
+            };
             plan.probe(
                 &service.name,
-                &slot.cluster,
+                [&slot.cluster, &other.cluster],
                 probing.id(slot),
                 call,
                 slots.build_evidence(),
@@ -117,7 +122,11 @@ fn comparison(service: &Service, degrade: &Degrade, stored: &SlotTables) -> Opti
     let is_compared =
         compared_rollout(service).is_some() || slots.is_some_and(Slots::has_just_undone);
     let record = candidate_record(service, stored);
+    let candidate = service.rollout.as_ref().or(service.slot_rollout.as_ref());
     is_compared.then(|| Comparison {
+        closes: candidate
+            .map(|it| it.candidate)
+            .filter(|_| !degrade.terms.keeps_streams),
         stable: degrade.fallback.unwrap_or(service.default),
         reconnects: record.map(|it| it.reconnects.clone()).unwrap_or_default(),
     })

@@ -1,9 +1,10 @@
 //! Gives a service its pins. The members of a release group share one, so that an open page keeps its API too.
 
 use ombre_plan::plan::PlanBuilder;
+use ombre_plan::refusals::Refusals;
 use ombre_plan::share::Share;
 
-use crate::policy::{Policy, Service, Version};
+use crate::policy::{Policy, Service, SlotTables, Version};
 
 pub(super) fn add(plan: &mut PlanBuilder, policy: &Policy, service: &Service) {
     let members = members(policy, service);
@@ -29,6 +30,15 @@ pub(super) fn add(plan: &mut PlanBuilder, policy: &Policy, service: &Service) {
         .max()
     {
         plan.move_pages(users);
+    }
+}
+
+/// Lets filters clear what browsers keep of the service's refused builds.
+pub(super) fn add_refusals(plan: &mut PlanBuilder, service: &Service, stored: &SlotTables) {
+    let slots = stored.builds.get(&service.name);
+    let refused = slots.iter().flat_map(|it| it.refused());
+    if let Some(refusals) = Refusals::of(refused.map(|(build, at)| (build, at.unix_millis()))) {
+        plan.refusals(refusals);
     }
 }
 

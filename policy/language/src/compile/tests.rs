@@ -899,7 +899,7 @@ fn later_minors_serve_requests_for_earlier_ones() {
     for (asked, expected) in [
         ("v2.0", "version=v2.1;reason=query"),
         ("v2.2", "version=v2.4;reason=query"),
-        ("v2.5", "version=v1;reason=unknown_version"),
+        ("v2.5", "version=v2.4;reason=query"),
         ("v3", "version=v1;reason=unknown_version"),
     ] {
         let line = line(&ask(

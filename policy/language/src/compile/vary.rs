@@ -1,5 +1,7 @@
 //! What `Vary` names in responses: every request header that may lead two users to different versions.
 
+use std::collections::BTreeSet;
+
 use ombre_plan::plan::VaryPlan;
 use ombre_plan::targeting::{Effect, Input};
 use ombre_plan::vocabulary::{ColorSource, UnitSource, VersionSource};
@@ -61,12 +63,15 @@ fn unit_header(unit: &UnitSource) -> Option<&str> {
     }
 }
 
+/// With two API numbers, a response to a request that names neither must not be served to one that does.
 fn list(service: &Service, deciding: Vec<&str>) -> String {
-    if deciding.is_empty() {
+    let numbers = BTreeSet::from_iter(service.versions.iter().filter_map(|it| it.api));
+    if deciding.is_empty() && numbers.len() < 2 {
         return String::new();
     }
     let versions = service.detect.iter().filter_map(VersionSource::header);
-    let has_colors = !service.colors.is_empty() || !service.chain.links.colors_behind.is_empty();
+    let has_colors = !deciding.is_empty()
+        && (!service.colors.is_empty() || !service.chain.links.colors_behind.is_empty());
     // The tag is set behind any cache.
     let decides = |source: &&ColorSource| has_colors && **source != ColorSource::Tag;
     let colors = service.color_sources.iter().filter(decides);

@@ -31,9 +31,11 @@ pub(super) fn level(
             .iter()
             .filter_map(|name| decisions.services.get(*name)?.share)
             .min();
+        let is_leased = |name: &&str| decisions.services.get(*name).is_some_and(|it| it.is_leased);
+        let are_leased = members.iter().all(is_leased);
         for name in members {
             if let Some(holds) = decisions.services.get_mut(*name) {
-                holds.share = lowest;
+                (holds.share, holds.is_leased) = (lowest, are_leased);
             }
         }
     }

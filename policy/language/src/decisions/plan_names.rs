@@ -65,6 +65,7 @@ impl PlanNames {
                 }
                 _ => ServiceDecision {
                     frozen: Vec::new(),
+                    lease: None,
                     ..before.services.get(number).cloned().unwrap_or_default()
                 },
             }

@@ -2,10 +2,12 @@
 
 use ombre_plan::decisions::{DecisionTable, Diversion, Freeze, ServiceDecision};
 
+use ombre_plan::expiry::ShareLease;
+use ombre_plan::outcomes::build_tag;
 use ombre_plan::share::Share;
 
 use super::{Decisions, Freezes, ServiceDecisions};
-use crate::policy::Policy;
+use crate::policy::{Policy, Service};
 
 /// The names in the plan of one service, in the order of their numbers.
 pub(super) struct Numbering<'a> {
@@ -29,7 +31,10 @@ impl Decisions {
             first_route += service.routes.len();
             let holds = self.services.get(&service.name);
             holds.map_or_else(ServiceDecision::default, |holds| {
-                let decision = compile_service(holds, &numbering);
+                let decision = ServiceDecision {
+                    lease: lease(service).filter(|_| holds.is_leased),
+                    ..compile_service(holds, &numbering)
+                };
                 let candidate = service.rollout.as_ref().map(|rollout| rollout.candidate);
                 in_shadow(decision, holds.shadow, candidate)
             })
@@ -38,6 +43,18 @@ impl Decisions {
             services: services.collect(),
         }
     }
+}
+
+fn lease(service: &Service) -> Option<ShareLease> {
+    Some(ShareLease {
+        candidate: service.rollout.as_ref()?.candidate,
+        stable: service
+            .degrade
+            .as_ref()?
+            .fallback
+            .unwrap_or(service.default),
+        group: build_tag(Some(service.group().unwrap_or(&service.name))),
+    })
 }
 
 /// Has requests copied to the candidate. Its share says whose; another version serves them, or there is no shadow.
@@ -88,5 +105,6 @@ pub(super) fn compile_service(holds: &ServiceDecisions, names: &Numbering<'_>) -
                 to: version(to)?,
             })
         }),
+        ..ServiceDecision::default()
     }
 }

@@ -28,6 +28,7 @@ const ROLLOUT: &str = "    rollout: { candidate: v2, weight: 10 }";
 
 fn release(share: u8, degraded: bool, frozen: bool) -> BTreeMap<String, CandidateDecision> {
     let decision = CandidateDecision {
+        is_on_probation: false,
         attempt: Attempt {
             candidate: "v2".to_owned(),
             build_id: Some("b1".to_owned()),

@@ -24,7 +24,7 @@ pub struct Evaluation {
     /// The smallest relative difference that matters, as a fraction.
     pub min_effect: f64,
     /// What happens to a harmful group.
-    pub on_harm: OnHarm,
+    pub on_harm: Option<OnHarm>,
 }
 
 /// A validated goal.
@@ -85,7 +85,7 @@ impl Evaluation {
                 raw.goals.len()
             ));
         }
-        if groups > MAX_GROUPS && (!raw.goals.is_empty() || raw.on_harm == OnHarm::Stop) {
+        if groups > MAX_GROUPS && (!raw.goals.is_empty() || raw.on_harm == Some(OnHarm::Stop)) {
             at.key("groups").error(format!(
                 "has {groups} groups: `goals` and `on_harm` need at most {MAX_GROUPS}"
             ));

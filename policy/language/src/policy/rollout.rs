@@ -170,6 +170,11 @@ impl Rollout {
 }
 
 impl Rollout {
+    /// Whether its share may expire. A return and a hotfix serve users better than the slot that would get them back.
+    pub(crate) const fn may_expire(&self) -> bool {
+        self.within.is_some() && !(self.is_return || self.is_urgent || self.is_rolling)
+    }
+
     /// The ramp by which the users of a promoted build return home. It has steps only because home is cold.
     pub(crate) fn for_return(&self, is_judged: bool) -> Self {
         let within = self.hold.saturating_mul(2).min(RETURN);

@@ -109,6 +109,7 @@ services:
     /// Build `b1` of v2 has this share.
     fn running(share: u8, moved_by: MovedBy) -> BTreeMap<String, CandidateDecision> {
         let decision = CandidateDecision {
+            is_on_probation: false,
             attempt: Attempt {
                 candidate: "v2".to_owned(),
                 build_id: Some("b1".to_owned()),

@@ -68,14 +68,16 @@ impl Service {
         let tested = Vec::from_iter(self.experiments().map(|it| self.tested_build(it, stored)));
         let experiments = self.layers.iter_mut().flat_map(|it| &mut it.experiments);
         for (experiment, tested) in experiments.zip(tested) {
-            let decided = stored.interventions.get(&experiment.table_key(&self.name));
+            let decided = stored
+                .interventions
+                .get(&stored.run_key(&self.name, experiment));
             experiment.decided = decided.cloned().unwrap_or_default();
             experiment.tested = tested;
         }
     }
 
     fn tested_build(&self, experiment: &Experiment, stored: &SlotTables) -> Option<TestedBuild> {
-        let key = experiment.table_key(&self.name);
+        let key = stored.run_key(&self.name, experiment);
         let known = stored.tested.get(&key);
         // A Kubernetes workload has no rollout between its releases.
         let tests_build = self.planned_rollout().map_or(known.is_some(), |rollout| {

@@ -21,7 +21,7 @@ const OTHERS: [(&str, Disabled); 4] = [
 pub(crate) enum Disabled {
     Check(Check),
     Remark(Remark),
-    /// The closing of streams, whose clients then reconnect to the candidate.
+    /// The closing of streams, whose clients then reconnect to the candidate, or leave a refused build.
     Streams,
 }
 

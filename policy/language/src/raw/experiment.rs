@@ -51,9 +51,8 @@ pub struct RawExperiment {
     pub goals: Vec<RawGoal>,
     /// The smallest difference that matters, in percent of the first group's value. Default: 5.
     pub min_effect: Option<Percent>,
-    /// What happens to a group with clearly more errors or slow answers than the first.
-    #[serde(default)]
-    pub on_harm: OnHarm,
+    /// What happens to a group with clearly more errors or slow answers than the first. Default: `stop`.
+    pub on_harm: Option<OnHarm>,
     /// Which group a visitor gets after signing in. Default: that of the first id in `unit`.
     pub on_login: Option<OnLogin>,
     /// Where requests carry the id of a signed-in user. Default: the first header in `unit`.

@@ -60,11 +60,10 @@ pub enum Better {
 }
 
 /// What happens when a group has clearly more errors or slow answers than the first group.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum OnHarm {
     /// `ombre status` names the group, and an alert is sent.
-    #[default]
     Alert,
     /// The group is also stopped: its units get the first group.
     Stop,

@@ -169,6 +169,7 @@ pub(crate) fn decide_minting(model: &Model, request: &Request, new_unit: &str) -
     }
     let mut choice = match verified {
         Some(version) => Ok((version, "verification")),
+        None if wanted.is_none() && is_unreadable(service, request) => Err(400),
         None => offers.choose(&[], &mut rollout),
     };
     let mut rule = placed.map(|(number, _)| number);
@@ -553,6 +554,13 @@ fn wanted(
     })
 }
 
+/// Whether a request from which no version was read is refused for its version header.
+fn is_unreadable(service: &Service, request: &Request) -> bool {
+    let detectors = service.detect.as_deref().unwrap_or(&["header"]);
+    let is_sent = request.api_version.iter().any(|it| !it.is_empty());
+    service.rejects_unknown && detectors.contains(&"header") && is_sent
+}
+
 /// Whether `Accept` has a range without a version too.
 fn takes_any(request: &Request) -> bool {
     let is_accepted = |weight: u32| (1..=1000).contains(&weight);
@@ -575,7 +583,7 @@ fn accepted(request: &Request, is_served: &mut impl FnMut(Asked) -> bool) -> Opt
 }
 
 /// The version that serves a request for these numbers: the very same; else, of its major, the candidate for those in
-/// its share, and for others the highest, or the lowest that is not below the minor.
+/// its share, and for others the lowest that is not below the minor, or else the highest.
 fn serving(
     service: &Service,
     asked: Asked,
@@ -598,7 +606,8 @@ fn serving(
     let release_decides = is_shared || service.new_major_by_share;
     let mut found: Vec<(u32, usize)> = Vec::new();
     for (at, (own_major, own_minor)) in numbers {
-        if own_major != major || minor.is_some_and(|minor| own_minor < minor) {
+        let is_lower = minor.is_some_and(|minor| own_minor < minor);
+        if own_major != major || is_lower && service.rejects_unknown {
             continue;
         }
         if service
@@ -616,12 +625,8 @@ fn serving(
         found.push((own_minor, at));
     }
     found.sort_unstable();
-    let best = if minor.is_none() {
-        found.last()
-    } else {
-        found.first()
-    };
-    best.map(|(_, at)| *at)
+    let later = minor.and_then(|minor| found.iter().find(|it| it.0 >= minor));
+    later.or(found.last()).map(|(_, at)| *at)
 }
 
 /// A third number does not count.

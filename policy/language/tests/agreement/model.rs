@@ -196,6 +196,7 @@ impl Model {
                 disabled,
             } = &service.decision;
             let decisions = ServiceDecisions {
+                is_leased: false,
                 diversion: None,
                 shadow: None,
                 share: weight.and_then(|slots| Share::percent(percent(slots)).ok()),

@@ -76,7 +76,7 @@ impl<'a, E: Fn() -> [u8; 16]> Chooser<'a, '_, E> {
         }
         let is_split_behind = self.is_split_behind(chain);
         if is_split_behind {
-            bucketed.keep_unit(self.user());
+            bucketed.keep_unit(self.rollout_unit());
         }
         let is_lane = self.is_lane(chain, color.color);
         // A tester who chose a lane says nothing about an experiment. Users who were assigned to it do.
@@ -143,9 +143,8 @@ impl<'a, E: Fn() -> [u8; 16]> Chooser<'a, '_, E> {
 impl Routed<'_> {
     /// The content of the context that this request gets.
     pub(crate) fn describe_user(&self, now_ms: u64) -> (ContextFacts, ResolvedUnit<'_>) {
-        let minted =
-            || Some(self.choice.unit).filter(|unit| matches!(unit, ResolvedUnit::Minted(_)));
-        let unit = self.units().user(minted);
+        let is_new = |unit: &_| matches!(unit, ResolvedUnit::Minted(_) | ResolvedUnit::Token(_));
+        let unit = self.units().user(|| Some(self.choice.unit).filter(is_new));
         // A navigation replaces the open page, and ignores its pin.
         let pin = self
             .plan

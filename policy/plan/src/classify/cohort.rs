@@ -110,7 +110,7 @@ impl<'a, E: Fn() -> [u8; 16]> Chooser<'a, '_, E> {
             let (unit, slot) = match share {
                 Share::ZERO | Share::FULL => (ResolvedUnit::Unneeded, None),
                 _ => {
-                    let unit = self.user();
+                    let unit = self.rollout_unit();
                     (unit, unit.bytes().map(|bytes| plan.seed.slot(bytes)))
                 }
             };
@@ -182,7 +182,7 @@ impl<'a, E: Fn() -> [u8; 16]> Chooser<'a, '_, E> {
     }
 
     #[cold]
-    fn mint(&self) -> Option<ResolvedUnit<'a>> {
+    pub(super) fn mint(&self) -> Option<ResolvedUnit<'a>> {
         let unit = || hexadecimal((self.entropy)());
         let may_mint = self.request.context.is_none() && self.may_mint();
         may_mint.then(|| ResolvedUnit::Minted(*self.minted.get_or_init(unit)))
@@ -245,7 +245,7 @@ impl<'a> Bucketed<'a> {
 }
 
 #[cold]
-fn hexadecimal(bytes: [u8; 16]) -> [u8; MINTED_LENGTH] {
+pub(super) fn hexadecimal(bytes: [u8; 16]) -> [u8; MINTED_LENGTH] {
     let mut digits = bytes.iter().flat_map(|byte| [byte >> 4, byte & 15]);
     std::array::from_fn(|_| match digits.next() {
         Some(digit @ 0..=9) => b'0' + digit,

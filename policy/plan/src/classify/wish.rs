@@ -2,6 +2,7 @@
 
 use super::{Chooser, refusal};
 use crate::accept::{may_name_version, negotiate, takes_any_version};
+use crate::headers::Single;
 use crate::plan::VerificationPlan;
 use crate::query;
 use crate::request::Field;
@@ -51,6 +52,24 @@ impl<'a, E: Fn() -> [u8; 16]> Chooser<'a, '_, E> {
             let detector = source.detector();
             Some(VersionRequest { detector, version })
         })
+    }
+
+    /// Refuses a request whose version header has a date or a word, if the service rejects unknown versions.
+    pub(super) fn check_readable(&self) -> Result<(), Refusal<'a>> {
+        let is_sent = |source: &VersionSource| match source {
+            VersionSource::Header(name) => match self.request.named(name) {
+                Single::Absent => false,
+                sent => sent.value().is_none_or(|it| !it.is_empty()),
+            },
+            _ => false,
+        };
+        let is_refused =
+            self.service.on_unknown == OnUnknown::Reject && self.service.detect.iter().any(is_sent);
+        if is_refused {
+            Err(self.unknown(400))
+        } else {
+            Ok(())
+        }
     }
 
     fn requested_in(&self, source: &VersionSource) -> Option<RequestedVersion> {

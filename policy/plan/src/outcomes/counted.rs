@@ -74,6 +74,8 @@ pub(crate) struct RequestDetails {
     share: Option<Share>,
     /// Whether its plan has a [`Comparison`](super::Comparison) for its service.
     is_compared: bool,
+    /// As [`Comparison::closes`](super::Comparison::closes).
+    closes: Option<u8>,
 }
 
 /// The name under which a report has the requests for a version that Envoy routed outside its service. No version has
@@ -123,7 +125,8 @@ impl RequestDetails {
             expected: plan.expected.get(service as usize).cloned().flatten(),
             json: plan.json.get(service as usize).cloned().flatten(),
             share: None,
-            is_compared: plan.is_compared(service),
+            is_compared: plan.comparison(service).is_some(),
+            closes: plan.comparison(service).and_then(|it| it.closes),
         }
     }
 

@@ -42,6 +42,8 @@ pub struct Comparison {
     pub stable: u8,
     /// The users whose [movable](super::StreamState::Movable) streams are to be closed.
     pub reconnects: Vec<u32>,
+    /// The number of the version whose streams are closed once it is degraded.
+    pub closes: Option<u8>,
 }
 
 /// How the requests of a service are counted.
@@ -77,6 +79,15 @@ pub struct CountedVersion {
     pub cluster: String,
 }
 
+impl CountedService {
+    /// A hash of its name, this version and its build.
+    pub(crate) fn build_key(&self, version: u8) -> Option<u64> {
+        let build = self.versions.get(usize::from(version))?.build;
+        let seed = u64::from(build) << 8 | u64::from(version);
+        Some(xxh64(self.name.as_bytes(), seed))
+    }
+}
+
 /// Tells the builds of a version apart, so that the failures of one do not count for the next. A build id may be secret.
 pub fn build_tag(build_id: Option<&str>) -> u32 {
     build_id.map_or(0, |id| xxh64(id.as_bytes(), 0) as u32)
@@ -97,8 +108,8 @@ impl CountingPlan {
         self.services.get(number as usize)?.as_ref()
     }
 
-    pub(crate) fn is_compared(&self, service: u32) -> bool {
-        matches!(self.comparisons.get(service as usize), Some(Some(_)))
+    pub(crate) fn comparison(&self, service: u32) -> Option<&Comparison> {
+        self.comparisons.get(service as usize)?.as_deref()
     }
 
     pub(crate) fn protection(&self, service: u32) -> Option<&Protection> {

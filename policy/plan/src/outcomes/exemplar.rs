@@ -10,7 +10,7 @@ use super::{Ending, endpoint};
 pub struct Exemplar {
     /// The request's method.
     pub method: String,
-    /// Its path, without the query.
+    /// The path of its endpoint, such as `/reset/*`.
     pub path: String,
     /// The HTTP status; 0 without a response.
     pub status: u16,
@@ -32,17 +32,27 @@ impl Exemplar {
     pub(super) const LONGEST_PATH: usize = 200;
     pub(super) const LONGEST_WORD: usize = 64;
 
-    /// Replaces the path, which can hold personal data, by that of its endpoint, such as `/users/*/orders`.
+    /// Replaces a whole path, as filters before 0.8.0 have reported and controllers have stored it, by that of its endpoint.
     #[must_use]
     pub fn redacted(&self) -> Self {
-        let mut name = String::new();
         let may_be_grpc = self.method == "POST" && self.status == 200;
-        endpoint::write_name(&mut name, b"", self.path.as_bytes(), may_be_grpc);
-        let (_, path) = name.split_once(' ').unwrap_or_default();
+        // Only a path that is redacted already has these.
+        let is_redacted = self.path.contains('#') || self.path == endpoint::HASHED_FILES;
         Self {
-            path: path.to_owned(),
+            path: match is_redacted {
+                true => self.path.clone(),
+                false => Self::path_of(self.path.as_bytes(), may_be_grpc),
+            },
             ..self.clone()
         }
+    }
+
+    /// A path can hold a token or personal data, so only that of its endpoint is kept, such as `/users/*/orders`.
+    pub(super) fn path_of(target: &[u8], is_grpc: bool) -> String {
+        let mut name = String::new();
+        endpoint::write_name(&mut name, b"", target, is_grpc);
+        let (_, path) = name.split_once(' ').unwrap_or_default();
+        path.chars().take(Self::LONGEST_PATH).collect()
     }
 
     /// Failures displace unfinished requests, and those displace refusals. Other requests are no exemplars.

@@ -4,6 +4,7 @@
 use std::ops::RangeInclusive;
 
 use super::{Batch, build_tag};
+use crate::probe::Shown;
 
 /// A fact about one slot of a service.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -29,6 +30,8 @@ pub enum Signal {
     Deployed(u32),
     /// It has come from another build.
     Stale(u32),
+    /// The slot of that probe refuses more calls than the other slot, so some of its hosts have yet to start.
+    Starting(u32),
 }
 
 /// How the canary has answered a request of a smoke test.
@@ -46,6 +49,14 @@ pub enum SmokeAnswer {
 impl Signal {
     /// The statuses of a probe's call that no host has answered.
     pub const NO_ANSWER: RangeInclusive<u16> = 502..=504;
+
+    /// Which build has answered the probe with this ID.
+    pub const fn shown(shown: Shown, id: u32) -> Self {
+        match shown {
+            Shown::Deployed => Self::Deployed(id),
+            Shown::Stale => Self::Stale(id),
+        }
+    }
 
     /// [`Self::Busy`] for the version with this name.
     pub fn busy(version: &str) -> Self {
@@ -70,6 +81,7 @@ impl Batch {
             Signal::Streaming(tag) => (service, " streaming", tag),
             Signal::Deployed(id) => (service, " deployed", id),
             Signal::Stale(id) => (service, " stale", id),
+            Signal::Starting(id) => (service, " starting", id),
             Signal::Pinned => (service, " pinned", 0),
             Signal::ProbeStatus(id, status) => {
                 name = format!(" status {status}");
@@ -92,6 +104,7 @@ impl Batch {
                 " streaming" => Some(Signal::Streaming(id)),
                 " deployed" => Some(Signal::Deployed(id)),
                 " stale" => Some(Signal::Stale(id)),
+                " starting" => Some(Signal::Starting(id)),
                 " pinned" => Some(Signal::Pinned),
                 " smoke answered" => Some(Signal::Smoke(id, SmokeAnswer::Answered)),
                 " smoke served" => Some(Signal::Smoke(id, SmokeAnswer::Served)),

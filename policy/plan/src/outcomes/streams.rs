@@ -9,6 +9,7 @@ use super::{Comparison, CountedService, CountedVersion, Endpoint};
 use super::{Payload, SampledBody, StreamState};
 use crate::hash::Seed;
 use crate::monitoring::MonitoredService;
+use crate::plan::Plan;
 use crate::share::Share;
 use crate::snapshot::PlanSnapshot;
 
@@ -34,6 +35,15 @@ pub struct Handshake {
     /// The next release hashes it with another seed.
     unit: Box<[u8]>,
     endpoint: String,
+}
+
+/// What releases need of open streams.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct StreamOrders {
+    /// The releases that compare streams.
+    pub checks: Vec<StreamCheck>,
+    /// The [keys](Handshake::build_key) of the builds that have lost their users, and whose streams are to be closed.
+    pub refused: Vec<u64>,
 }
 
 /// A release that compares streams, at its present share.
@@ -67,6 +77,11 @@ impl Handshake {
     /// The number of its version, and the name of its endpoint.
     pub fn place(&self) -> (u8, &str) {
         (self.version, &self.endpoint)
+    }
+
+    /// As [`CountedRequest::build_key`](super::CountedRequest::build_key).
+    pub fn build_key(&self) -> Option<u64> {
+        self.service.counted.build_key(self.version)
     }
 
     fn version(&self) -> Option<&CountedVersion> {
@@ -126,11 +141,27 @@ impl StreamCheck {
 }
 
 impl PlanSnapshot {
-    /// The releases that compare streams.
-    pub fn stream_checks(&self) -> Vec<StreamCheck> {
-        let Some(plan) = &self.plan else {
-            return Vec::new();
-        };
+    /// What its releases need of open streams.
+    pub fn stream_orders(&self) -> StreamOrders {
+        self.plan
+            .as_ref()
+            .map_or_else(StreamOrders::default, |plan| StreamOrders {
+                checks: self.stream_checks(plan),
+                refused: self.refused_builds(plan),
+            })
+    }
+
+    fn refused_builds(&self, plan: &Plan) -> Vec<u64> {
+        let compared = (0..).zip(&plan.counting.comparisons);
+        let refused = compared.filter_map(|(number, comparison)| {
+            let version = comparison.as_ref()?.closes?;
+            self.decisions.service(number).fallback(version)?;
+            plan.counting.service(number)?.build_key(version)
+        });
+        refused.collect()
+    }
+
+    fn stream_checks(&self, plan: &Plan) -> Vec<StreamCheck> {
         let compared = (0..).zip(plan.counting.comparisons.iter().zip(plan.services()));
         let checks = compared.filter_map(|(number, (comparison, service))| {
             let (comparison, rollout) = (comparison.clone()?, service.rollout.as_ref()?);

@@ -92,7 +92,7 @@ impl RequestSummary {
         };
         Exemplar {
             method: next(b""),
-            path: next(b""),
+            path: Exemplar::path_of(next(b"").as_bytes(), self.is_grpc),
             request_id: next(b""),
             trace_id: next(b"-"),
             status,
@@ -117,10 +117,10 @@ mod tests {
         let (long, id) = ("/a".repeat(500), "0af7651916cd43dd8448eb211c80319c");
         let parent = format!("00-{id}-b7ad6b7169203331-01");
         for (name, value, path, trace_id) in [
-            (":path", "/pay/7?card=1", "/pay/7", ""),
+            (":path", "/pay/7?card=1", "/pay/*", ""),
             (":path", "/a;jsessionid=1", "/a", ""),
-            (":path", "/\x1b[2J é", "/?[2J???", ""),
-            (":path", &long, &"/a".repeat(100), ""),
+            (":path", "/\x1b[2J é", "/", ""),
+            (":path", &long, &"/a".repeat(8), ""),
             ("traceparent", &parent, "", id),
             ("b3", "80f198ee-e457-1", "", "80f198ee"),
             ("x-request-id", &long, "", ""),

@@ -17,7 +17,9 @@ use crate::outcomes::{Comparison, CountedService, CountingOptions, ExpectedChang
 use crate::path::folded;
 use crate::pattern::Pattern;
 use crate::pins::PinPlan;
-use crate::probe::{BuildEvidence, Probe, ProbeOptions, ProbeRequest};
+use crate::probe::{BuildEvidence, Pace, Probe, ProbeOptions, ProbeRequest};
+use crate::programs::Programs;
+use crate::refusals::Refusals;
 use crate::roles::RolePlan;
 use crate::route_apis::RouteApis;
 use crate::share::Share;
@@ -169,11 +171,11 @@ impl PlanBuilder {
         all.push(Some(Arc::new(comparison)));
     }
 
-    /// Lets filters probe the cluster of a slot.
+    /// Lets filters probe the cluster of a slot, beside that of the other one.
     pub fn probe(
         &mut self,
         service: &str,
-        cluster: &str,
+        [cluster, reference]: [&str; 2],
         id: u32,
         (request, options): (ProbeRequest, ProbeOptions),
         evidence: Option<BuildEvidence>,
@@ -185,6 +187,7 @@ impl PlanBuilder {
             request,
             options,
             evidence,
+            reference: (options.pace == Pace::UntilAnswer).then(|| reference.to_owned()),
         });
     }
 
@@ -242,6 +245,17 @@ impl PlanBuilder {
     pub fn move_pages(&mut self, users: Share) {
         self.plan.moved_pages.resize(self.plan.services.len(), 0);
         self.plan.moved_pages.push(users.slots());
+    }
+
+    /// Clears what browsers keep of the next service's refused builds.
+    pub fn refusals(&mut self, refusals: Refusals) {
+        self.plan.refusals.resize(self.plan.services.len(), None);
+        self.plan.refusals.push(Some(refusals));
+    }
+
+    /// Lets the tokens of programs choose their build.
+    pub fn programs(&mut self, programs: Programs) {
+        self.plan.programs = Some(programs);
     }
 
     /// Gives the next service its spare slot, and more names for `X-Stage`, each with its version.

@@ -68,6 +68,8 @@ impl Plan {
         let diversions = decisions.diversions();
         let probe_options = Vec::from_iter(self.probes.iter().map(|it| it.options));
         let probe_evidence = Vec::from_iter(self.probes.iter().map(|it| &it.evidence));
+        let probe_references = Vec::from_iter(self.probes.iter().map(|it| &it.reference));
+        let leases = Vec::from_iter(decisions.leases());
         let json_rules = self.counting.json.iter().flatten();
         let json_secrets = Vec::from_iter(json_rules.map(|it| it.secret));
         // Sections have no names, so a document has all of them up to the last one that it needs.
@@ -126,6 +128,13 @@ impl Plan {
                 probe_evidence.iter().any(|it| it.is_some()),
                 encoded(&probe_evidence),
             ),
+            (
+                probe_references.iter().any(|it| it.is_some()),
+                encoded(&probe_references),
+            ),
+            (!leases.is_empty(), encoded(&leases)),
+            (!self.refusals.is_empty(), encoded(&self.refusals)),
+            (self.programs.is_some(), encoded(&self.programs)),
             // This one stays last. In place of a missing list, its first byte reads as an empty one.
             (
                 !self.slot_note.is_empty(),
@@ -245,10 +254,24 @@ impl Plan {
             }
             if !rest.is_empty() {
                 let evidence: Vec<Option<BuildEvidence>>;
-                (evidence, _) = postcard::take_from_bytes(rest)?;
+                (evidence, rest) = postcard::take_from_bytes(rest)?;
                 for (probe, evidence) in plan.probes.iter_mut().zip(evidence) {
                     probe.evidence = evidence;
                 }
+            }
+            if !rest.is_empty() {
+                let references: Vec<Option<String>>;
+                (references, rest) = postcard::take_from_bytes(rest)?;
+                for (probe, reference) in plan.probes.iter_mut().zip(references) {
+                    probe.reference = reference;
+                }
+            }
+            rest = decisions.take_leases(rest)?;
+            if !rest.is_empty() {
+                (plan.refusals, rest) = postcard::take_from_bytes(rest)?;
+            }
+            if !rest.is_empty() {
+                (plan.programs, _) = postcard::take_from_bytes(rest)?;
             }
             plan.take_first_section(first);
             plan.collect_token_headers();

@@ -334,23 +334,29 @@ impl ServicePlan {
     }
 
     /// The version that serves a request for these numbers, of those that `may_serve`: for a major the highest, for a
-    /// minor the lowest that is not below it, because later minors are compatible.
+    /// minor the lowest that is not below it, because later minors are compatible. Without one, the highest of its major
+    /// comes closest.
     pub(crate) fn compatible(
         &self,
         requested: RequestedVersion,
         may_serve: impl Fn(u8) -> bool,
     ) -> Option<u8> {
-        let is_wanted = |it: &VersionNumber| {
-            it.major == requested.major && requested.minor.is_none_or(|minor| it.minor >= minor)
+        let of_major = || {
+            let numbered = self.numbered();
+            numbered.filter(|(at, it)| it.major == requested.major && may_serve(*at))
         };
-        let wanted = self
-            .numbered()
-            .filter(|(at, it)| is_wanted(it) && may_serve(*at));
-        let found = match requested.minor {
-            None => wanted.max_by_key(|(_, it)| **it),
-            Some(_) => wanted.min_by_key(|(_, it)| **it),
+        let later = requested.minor.and_then(|minor| {
+            let later = of_major().filter(|(_, it)| it.minor >= minor);
+            later.min_by_key(|(_, it)| **it)
+        });
+        // A service that rejects unknown versions does not serve a client with less than it has asked for.
+        let may_be_lower = requested.minor.is_none() || self.on_unknown == OnUnknown::Default;
+        let highest = || {
+            of_major()
+                .max_by_key(|(_, it)| **it)
+                .filter(|_| may_be_lower)
         };
-        found.map(|(at, _)| at)
+        later.or_else(highest).map(|(at, _)| at)
     }
 
     /// Whether requests for this major bypass the rollout, because no second version could serve them.

@@ -39,7 +39,7 @@ pub enum Pace {
     /// For as long as the probe lasts. The last call is its result.
     #[default]
     Steady,
-    /// Until the first answer. The application may report each call as an error, because it does not know the host.
+    /// Until the slot answers as often as the other one. The application may report each call as an error, because it does not know the host.
     UntilAnswer,
     /// For as long as the probe lasts. It needs a run of successes, which Envoy spreads over the cluster's hosts.
     Run,

@@ -185,6 +185,7 @@ impl Bytes {
             ResolvedUnit::Missing => return self.number(1),
             ResolvedUnit::Header(name, value) => (2, Some(name), *value),
             ResolvedUnit::Context(value, _) => (2, Some(&"baggage"), *value),
+            ResolvedUnit::Token(value) => (2, Some(&"authorization"), value.as_slice()),
             ResolvedUnit::Cookie(name, value) => (3, Some(name), *value),
             ResolvedUnit::Minted(value) => (4, None, value.as_slice()),
             ResolvedUnit::Query(name, value) => (5, Some(name), *value),

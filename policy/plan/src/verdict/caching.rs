@@ -51,6 +51,9 @@ impl Choice<'_> {
                 add(names, name);
             }
         }
+        if matches!(self.unit, ResolvedUnit::Token(_)) {
+            add(names, "authorization");
+        }
         // A color that maps to no version here may do so at the next hop.
         if let Some(name) = self.recolored_by.and_then(ColorSource::header) {
             add(names, name);

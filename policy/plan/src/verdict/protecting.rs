@@ -83,8 +83,13 @@ impl Routed<'_> {
             .as_ref()?;
         // The route's `num_retries` is for its own conditions.
         edit(Edit::Set("x-envoy-max-retries", b"1"));
-        // A second tab moves the first one's pin too.
-        if rescue.not_found || is_hashed_asset(self.request.path) {
+        if self.request.is_sign_in_callback() {
+            edit(Edit::Set(
+                "x-envoy-retry-on",
+                b"connect-failure,refused-stream",
+            ));
+        } else if rescue.not_found || is_hashed_asset(self.request.path) {
+            // A second tab moves the first one's pin too.
             edit(Edit::Set("x-envoy-retry-on", b"5xx,retriable-status-codes"));
             edit(Edit::Set("x-envoy-retriable-status-codes", b"404"));
         } else {

@@ -59,6 +59,7 @@ impl Routed<'_> {
         if minted.is_some() || self.request.has(Field::Cookie) {
             self.write_cookie_header(minted.filter(|_| informs_upstream), &mut edit);
         }
+        self.server().clear_leftovers(sets_pin, &mut edit);
         self.write_caching(sets_pin, &mut edit);
         if let Some(life_cycle) = self.plan.life_cycle(self.route.service) {
             self.write_life_cycle(life_cycle, &mut edit);
@@ -202,6 +203,16 @@ impl Routed<'_> {
         }
     }
 
+    /// The new pin keeps a browser from clearing its cache twice.
+    fn clear_leftovers(&self, sets_pin: bool, edit: &mut impl FnMut(Edit<'_>)) {
+        if self.leftovers.has_date {
+            edit(Edit::Remove("if-modified-since"));
+        }
+        if self.leftovers.has_files && sets_pin {
+            edit(Edit::Set("x-ombre-response-clear-site-data", br#""cache""#));
+        }
+    }
+
     /// Tells Envoy what caches must know of the response.
     fn write_caching(&mut self, sets_pin: bool, edit: &mut impl FnMut(Edit<'_>)) {
         let caching = self.route.options.caching;
@@ -314,7 +325,8 @@ impl Routed<'_> {
             .filter(|it| Some(*it) != pins.tag(self.service.default));
         let sent = pins.read(&self.request);
         // Even a cacheable page must replace a tester's pin.
-        let is_required = candidate.is_some() || self.changes_color_pin();
+        let is_required =
+            candidate.is_some() || self.changes_color_pin() || self.leftovers.has_files;
         if !is_required && sent.is_some_and(|pin| pin.tag == tag) {
             return None;
         }

@@ -177,6 +177,18 @@ impl Signals {
         self.is_repeated(Signal::Stale(probing.id(slot)))
     }
 
+    /// Whether a slot refuses more calls than the other one, so that it is worth waiting for.
+    #[must_use]
+    pub fn is_starting(&self, probing: &Probing, slot: &Slot) -> bool {
+        self.is_repeated(Signal::Starting(probing.id(slot)))
+    }
+
+    /// Whether a slot still has open streams.
+    #[must_use]
+    pub fn has_streams(&self, slot: &Slot) -> bool {
+        self.is_repeated(Signal::streaming(&slot.name))
+    }
+
     /// Whether no Envoy reaches a slot.
     #[must_use]
     pub fn is_dead(&self, probing: &Probing, slot: &Slot) -> bool {

@@ -47,6 +47,18 @@ impl Slots {
             .any(|it| it.id == build && it.state == BuildState::Promoted)
     }
 
+    /// The builds that were rolled back or undone, each with the time of that.
+    pub fn refused(&self) -> impl Iterator<Item = (&str, Moment)> + Clone {
+        let candidate = self.spare.build.as_deref().zip(Some(self.last.at));
+        let has_failed = self.last.kind == ChangeKind::Failed && !self.is_return();
+        let ended = self
+            .ended
+            .iter()
+            .filter(|it| it.state != BuildState::Promoted);
+        let ended = ended.map(|it| (it.id.as_str(), it.since));
+        candidate.filter(|_| has_failed).into_iter().chain(ended)
+    }
+
     /// Whether an undo may return to a build. If the previous build has no ID, the operator supplies it.
     #[must_use]
     pub fn may_return_to(&self, build: &str) -> bool {
@@ -181,7 +193,9 @@ impl Slots {
         next
     }
 
-    fn has_undone_build(&self) -> bool {
+    /// Whether the spare slot has the build that the last undo has left.
+    #[must_use]
+    pub fn has_undone_build(&self) -> bool {
         let is_undone = |it: &Build| {
             Some(&it.id) == self.spare.build.as_ref() && it.state == BuildState::Undone
         };

@@ -168,6 +168,7 @@ pub(super) fn add_alerts(
         raise(Alert::Undecided);
     }
     after.record.is_home_held = inputs.is_home_held() && after.has_users();
+    after.record.is_fix = inputs.stable_fault().is_some();
     after.record.lacks_streams = inputs.lacks_streams(now);
     let is_acted_on = after.phase.share() > inputs.view.share() || after.record.is_home_held;
     let has_new_fault = is_acted_on

@@ -45,6 +45,9 @@ pub struct VersionRecord {
     /// For a candidate, the users whose streams filters are to close.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub reconnects: Vec<u32>,
+    /// For a candidate, the users who have carried much of its release's traffic. Filters split those that are tokens.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub heavy_users: Vec<u32>,
     /// Whether an alert has said that an Envoy cannot reach it, and that still holds.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_unreached: bool,

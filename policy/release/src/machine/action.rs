@@ -145,6 +145,10 @@ pub enum CommandRefusal {
     Unrouted,
     #[error("no difference holds the ramp; a breach of the policy's limits cannot be accepted")]
     NothingToAccept,
+    #[error(
+        "this build has failed; retry it with `ombre promote SERVICE --reason WHY`, or give it users anyway with `ombre set-weight SERVICE PERCENT --force --reason WHY`"
+    )]
+    HasFailed,
 }
 
 /// A change of a release's phase or share.

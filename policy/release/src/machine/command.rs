@@ -43,6 +43,9 @@ pub struct Expected {
     pub phase: Option<PhaseName>,
     /// The candidate's share.
     pub share: Option<Share>,
+    /// Whether a command that sets a share is not meant for a build that has failed.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_unfailed: bool,
 }
 
 /// What a person can do with a release.
@@ -94,7 +97,8 @@ impl Command {
 
 impl Step<'_> {
     pub(super) fn command(&mut self, request: &CommandRequest) {
-        if let Err(refusal) = self.expect(&request.expected) {
+        let checked = self.expect(&request.expected);
+        if let Err(refusal) = checked.and_then(|()| self.expect_unfailed(request)) {
             return self.actions.push(Action::Refuse(refusal));
         }
         let was_stable = matches!(self.release.phase, Phase::Stable { .. });
@@ -172,6 +176,20 @@ impl Step<'_> {
         match fits {
             true => Ok(()),
             false => Err(CommandRefusal::Changed { phase, share }),
+        }
+    }
+
+    /// A share that is set has neither steps nor a deadline. A promotion starts the ramp again.
+    fn expect_unfailed(&self, request: &CommandRequest) -> Result<(), CommandRefusal> {
+        let share = match request.command {
+            Command::SetWeight(share) => share,
+            Command::FollowPolicy if self.release.serial.is_some() => self.context.policy.weight,
+            _ => Share::ZERO,
+        };
+        let has_failed = self.release.failed.is_some() && share > self.release.phase.share();
+        match request.expected.is_unfailed && has_failed {
+            true => Err(CommandRefusal::HasFailed),
+            false => Ok(()),
         }
     }
 

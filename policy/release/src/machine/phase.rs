@@ -279,6 +279,17 @@ impl FailBack {
     }
 }
 
+impl PhaseName {
+    /// Its word for people, who would take a stable candidate for a promoted one.
+    #[must_use]
+    pub fn shown(self, share: Share) -> &'static str {
+        match self {
+            Self::Stable if share < Share::FULL => "held",
+            phase => phase.into(),
+        }
+    }
+}
+
 impl Phase {
     /// The name of the phase.
     #[must_use]

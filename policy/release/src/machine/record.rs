@@ -46,6 +46,10 @@ pub struct BuildRecord {
     #[schemars(skip)]
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub lacks_streams: bool,
+    /// Whether the stable version has a fault that the build is not to blame for.
+    #[schemars(skip)]
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_fix: bool,
     /// The values of `--expect` that declare how its responses differed when it was rolled back.
     #[schemars(skip)]
     #[serde(skip_serializing_if = "Vec::is_empty")]

@@ -335,6 +335,23 @@ impl Release {
         self.phase.share() > Share::ZERO || self.record.has_group && !self.decision().degraded
     }
 
+    /// Whether the candidate has its users only because the controller judges it: no operator has chosen its share, it has
+    /// not passed, and the stable version could serve them.
+    #[must_use]
+    pub fn is_on_probation(&self) -> bool {
+        let is_ramping = matches!(
+            self.phase,
+            Phase::Ramping { .. }
+                | Phase::Suspect {
+                    resume_to: ResumeTo::Ramping,
+                    ..
+                }
+        );
+        let has_passed = self.promoted || self.has_passed_cap();
+        let is_needed = self.record.is_fix || self.stable_failed.is_some();
+        is_ramping && self.paused.is_none() && !has_passed && !is_needed
+    }
+
     /// Whether there is nothing to judge, because only testers reach the candidate.
     pub(crate) fn is_idle(&self) -> bool {
         self.is_unused() && !self.has_users()

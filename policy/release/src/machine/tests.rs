@@ -844,6 +844,7 @@ fn command_for_another_state_is_refused() {
             expected: Expected {
                 phase: Some(phase),
                 share: Some(percent(share)),
+                is_unfailed: false,
             },
             gate: None,
             key: None,

@@ -339,6 +339,10 @@ impl EvidenceStage {
         !(self.endings.candidate.is_empty() && self.endings.stable.is_empty())
     }
 
+    pub(crate) fn heavy_users(&self) -> impl Iterator<Item = u32> {
+        self.units.heavy()
+    }
+
     pub(crate) const fn endings(&self) -> &Sides<BTreeMap<Ending, u64>> {
         &self.endings
     }

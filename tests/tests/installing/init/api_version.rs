@@ -3,6 +3,7 @@
 use std::process::Command;
 
 use ombre_tests::binaries;
+use ombre_tests::cache::Cache;
 use ombre_tests::upstream::Upstream;
 
 use super::*;
@@ -43,6 +44,7 @@ async fn check_routing(site: &Site, v2: &str) -> Result<()> {
         (accepting("v1"), "shop"),
         (Ask::get("/api/v1/cart"), "shop"),
         (Ask::get("/api/orders/7"), "shop"),
+        (Ask::get("/api/2/envelope"), "shop"),
         (Ask::get("/cart"), "shop"),
     ] {
         site.is_served_by(&ask, &[expected]).await?;
@@ -97,6 +99,32 @@ async fn version_without_a_canary_moves_to_another_address() -> Result<()> {
     site.serve().await?;
     site.run_envoy("ombre-envoy.yaml").await?;
     check_routing(&site, "moved").await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn shared_cache_keeps_the_versions_apart() -> Result<()> {
+    let (mut site, v2) = (shop().await?, upstream("v2").await?);
+    let version = format!("shop:v2={}", v2.address());
+    site.init("envoy.yaml", &["--api-version", &version])?;
+    site.serve().await?;
+    site.run_envoy("ombre-envoy.yaml").await?;
+    check_routing(&site, "v2").await?;
+    for upstream in [&site.upstreams[0], &v2] {
+        upstream.set_caching("max-age=60");
+        upstream.reset_counts();
+    }
+    let mut cache = Cache::nginx(site.traffic, &site.path(".."))?;
+    cache.ready().await?;
+    let plain = Ask::get("/cart");
+    let accepting = plain.clone().header("accept", "application/vnd.api+v2");
+    for _ in 0..5 {
+        for (request, expected) in [(&plain, "shop"), (&accepting, "v2")] {
+            let answer = ask(cache.address(), request).await?;
+            ensure!(answer.echo()?.version == expected, answer.seen());
+        }
+    }
+    ensure!(v2.counts().total < 5, "nginx has cached nothing");
+    Ok(())
 }
 
 #[tokio::test]

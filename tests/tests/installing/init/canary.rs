@@ -21,6 +21,17 @@ pub(super) async fn start(site: &mut Site, manager: Value, note: &str) -> Result
     start_with(FilterKind::Wasm, site, manager, note).await
 }
 
+/// Starts a service with one route, and gives build `r2` its first share. Returns the site and its canary.
+pub(super) async fn releasing(filter: FilterKind) -> Result<(Site, Upstream)> {
+    let mut site = Site::new(&["shop"]).await?;
+    let manager = json!({ "route_config": table(&json!([route("/", "shop")])) });
+    let canary = start_with(filter, &mut site, manager, "").await?;
+    site.prints("release shop --build r2", 0, "is the candidate")?;
+    site.is_served_by(&Ask::get("/"), &["canary", "shop"])
+        .await?;
+    Ok((site, canary))
+}
+
 pub(super) async fn start_with(
     filter: FilterKind,
     site: &mut Site,

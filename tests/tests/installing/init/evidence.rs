@@ -1,24 +1,5 @@
 //! Verdicts on responses whose status does not tell their result, with what `ombre init --canary` writes.
 
-/// Runs each of these functions as a test with the wasm filter, and as one with the module.
-macro_rules! with_both_filters {
-    ($($test:ident),*) => {$(
-        mod $test {
-            use super::*;
-
-            #[tokio::test(flavor = "multi_thread")]
-            async fn wasm() -> Result<()> {
-                $test(FilterKind::Wasm).await
-            }
-
-            #[tokio::test(flavor = "multi_thread")]
-            async fn module() -> Result<()> {
-                $test(FilterKind::Module).await
-            }
-        }
-    )*};
-}
-
 mod build_ids;
 mod cors;
 mod encodings;

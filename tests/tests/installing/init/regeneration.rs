@@ -179,7 +179,7 @@ async fn settings_that_harm_good_releases_are_named() -> Result<()> {
     let sessions =
         "typed_per_filter_config: { s: { stateful_session: { strict: true, session_state: {} } } }";
     for (place, fields, note, rescues) in [
-        (cluster, checks, "gets `no_traffic_interval: 1s`", 1),
+        (cluster, checks, "gets `initial_jitter: 0.001s`", 1),
         ("virtual_hosts:", sessions, "gets `strict: false`", 1),
         (action, "priority: HIGH", "because `priority`", 0),
         (

@@ -88,8 +88,57 @@ fn reign(periods: &[Period], version: &str) -> Result<(Instant, Instant)> {
     Ok((period.from, period.to))
 }
 
+/// Replaces the harness's Envoy by one that can be restarted hot. Returns it with its base ID.
+async fn restartable(stack: &mut Stack) -> Result<(Process, String)> {
+    stack.envoy.kill()?;
+    let id_file = stack.dir().join("base-id");
+    let path = id_file.display().to_string();
+    let process = envoy(stack, &["--use-dynamic-base-id", "--base-id-path", &path])?;
+    eventually(LONG, "it serves", async || stack.in_force().await).await?;
+    Ok((process, fs::read_to_string(&id_file)?.trim().to_owned()))
+}
+
+/// Envoy leaves it there when it is killed.
+fn remove_shared_memory(id: &str) -> Result<()> {
+    let id: u64 = id.parse()?;
+    fs::remove_file(format!("/dev/shm/envoy_shared_memory_{}", id * 10)).ok();
+    Ok(())
+}
+
 mod long {
+    use ombre_plan::filter_kind::FilterKind;
+    use ombre_tests::feed::Feed;
+    use ombre_tests::release::{printed, set_weight};
+
     use super::*;
+
+    #[tokio::test]
+    async fn deployment_does_not_wait_for_the_old_process() -> Result<()> {
+        let policy = shop(
+            "v1",
+            "    rollout: { slots: [v1, v2], weight: 50, watch: 1s }\n",
+        );
+        let setup = Setup::new(&policy).feed(Feed::File);
+        setup
+            .filter(FilterKind::Wasm)
+            .run(async |stack| {
+                let (mut old, id) = restartable(stack).await?;
+                printed(stack, &["release", "shop", "--build", "r1"])?;
+                let new = envoy(stack, &["--restart-epoch", "1", "--base-id", &id])?;
+                taken_over(stack, &old).await?;
+                // The old process passes its gauges on with each flush of statistics.
+                tokio::time::sleep(Duration::from_secs(7)).await;
+                old.kill()?;
+                set_weight(stack, 100.0).await?;
+                let idle = ["release", "shop", "--idle", "--wait", "--timeout", "50s"];
+                let slot = printed(stack, &idle);
+                drop(new);
+                remove_shared_memory(&id)?;
+                ensure!(slot?.contains("v1"));
+                Ok(())
+            })
+            .await
+    }
 
     #[tokio::test]
     async fn freeze_waits_for_both_processes_of_a_hot_restart() -> Result<()> {
@@ -106,12 +155,7 @@ mod long {
         Setup::new(&shop("v1", &release))
             .run(async |stack| {
                 phase(stack, "stable").await?;
-                stack.envoy.kill()?;
-                let id_file = stack.dir().join("base-id");
-                let path = id_file.display().to_string();
-                let mut old = envoy(stack, &["--use-dynamic-base-id", "--base-id-path", &path])?;
-                eventually(LONG, "it serves", async || stack.in_force().await).await?;
-                let id = fs::read_to_string(&id_file)?.trim().to_owned();
+                let (mut old, id) = restartable(stack).await?;
                 let of_old = Writer::start(stack.envoy.address()).await?;
                 let pace = Duration::from_millis(20);
                 let load = Load::start(stack.envoy.address(), CONNECTIONS, pace, users())?;
@@ -152,10 +196,7 @@ mod long {
                 ensure!(last < first, "both versions took writes");
 
                 drop(new);
-                // Envoy leaves it there when it is killed.
-                let id: u64 = id.parse()?;
-                fs::remove_file(format!("/dev/shm/envoy_shared_memory_{}", id * 10)).ok();
-                Ok(())
+                remove_shared_memory(&id)
             })
             .await
     }

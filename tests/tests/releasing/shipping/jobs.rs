@@ -2,8 +2,6 @@
 
 use std::fs;
 
-use rustix::process::{Pid, Signal, kill_process};
-
 use super::home::{deployed, line, with_home};
 use super::*;
 
@@ -148,13 +146,13 @@ mod long {
     }
 
     #[tokio::test]
-    async fn next_job_takes_over_from_a_cancelled_one() -> Result<()> {
+    async fn next_job_takes_over_from_a_killed_one() -> Result<()> {
         with_home(async |stack| {
             let load = traffic(stack)?;
-            let cancelled = start(stack, &line("--build a"))?;
+            let mut cancelled = start(stack, &line("--build a"))?;
             prints(stack, &["status", "shop"], "build a on v2 is the candidate").await?;
-            kill_process(Pid::from_child(&cancelled), Signal::TERM)?;
-            ends(cancelled, 143, "run this command again").await?;
+            cancelled.kill()?;
+            cancelled.wait()?;
             let next = start(stack, &line("--build b"))?;
             deployed(stack, "v2=a v2=b").await?;
             let _operator = promoter(stack)?;

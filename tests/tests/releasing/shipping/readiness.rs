@@ -31,21 +31,19 @@ async fn boot_slowly(stack: &mut Stack, slot: &str) -> Result<()> {
     Ok(())
 }
 
+/// No rescue hides the loss of these.
+fn writes(stack: &Stack) -> Result<Load> {
+    let write = |user: u32| {
+        let ask = Ask::new("POST", "/shop/a").header("x-user-id", user.to_string());
+        Shot::new("user", ask, None)
+    };
+    let shots = (0..200).map(write).collect();
+    Load::start(stack.envoy.address(), 4, PACE, shots)
+}
+
 async fn slow_boots_lose_nothing(setup: Setup) -> Result<()> {
     with_deploy(setup, async |stack| {
-        let write = |user: u32| {
-            Shot::new(
-                "user",
-                Ask::new("POST", "/shop/a").header("x-user-id", user.to_string()),
-                None,
-            )
-        };
-        let load = Load::start(
-            stack.envoy.address(),
-            4,
-            PACE,
-            (0..200).map(write).collect(),
-        )?;
+        let load = writes(stack)?;
         for block in ["block-v1", "block-v2"] {
             fs::write(stack.dir().join(block), "")?;
         }
@@ -64,10 +62,10 @@ async fn users_wait_for_a_slow_boot_of_either_slot() -> Result<()> {
     slow_boots_lose_nothing(quick("home: v1, watch: 1s")).await
 }
 
-#[tokio::test]
-async fn every_host_of_a_slot_must_have_the_build() -> Result<()> {
+/// A service whose slot `v2` has three more hosts, with these builds.
+async fn with_four_hosts(builds: [&str; 3]) -> Result<(Setup, Vec<Upstream>)> {
     let mut hosts = Vec::new();
-    for build in ["v2", "v2", "old"] {
+    for build in builds {
         hosts.push(Upstream::start(build, "127.0.0.1:0".parse()?).await?);
     }
     let endpoints = hosts.iter().map(|host| {
@@ -79,8 +77,39 @@ async fn every_host_of_a_slot_must_have_the_build() -> Result<()> {
     });
     let piece = "cluster_name: demo_v2\n        endpoints: [{ lb_endpoints: [";
     let four_hosts = format!("{piece}{}", String::from_iter(endpoints));
+    Ok((quick("watch: 1s").edit(piece, &four_hosts), hosts))
+}
+
+/// The hosts start one after the other, and the job has no `--ready`.
+async fn default_probe_waits_for_every_host(gap: Duration) -> Result<()> {
+    let (setup, hosts) = with_four_hosts(["v2"; 3]).await?;
+    hosts.iter().for_each(Upstream::close);
+    with_deploy(setup, async |stack| {
+        let load = writes(stack)?;
+        let _operator = promoter(stack)?;
+        let job = start(stack, &line("--build a"))?;
+        deployed(stack, "v2=a").await?;
+        let mut started = Vec::new();
+        for host in &hosts {
+            tokio::time::sleep(gap).await;
+            started.push(Upstream::start("v2", host.address()).await?);
+        }
+        ends(job, 0, "stable on v2").await?;
+        load.stop().await?.check()
+    })
+    .await
+}
+
+#[tokio::test]
+async fn users_wait_for_hosts_that_start_one_by_one() -> Result<()> {
+    default_probe_waits_for_every_host(BOOT).await
+}
+
+#[tokio::test]
+async fn every_host_of_a_slot_must_have_the_build() -> Result<()> {
+    let (setup, mut hosts) = with_four_hosts(["v2", "v2", "old"]).await?;
     let missed = hosts.pop().context("no host")?;
-    with_deploy(quick("watch: 1s").edit(piece, &four_hosts), async |stack| {
+    with_deploy(setup, async |stack| {
         let load = traffic(stack)?;
         let _operator = promoter(stack)?;
         let job = "--build v2 --ready /up --verify-build";
@@ -107,6 +136,11 @@ async fn every_host_of_a_slot_must_have_the_build() -> Result<()> {
 
 mod long {
     use super::*;
+
+    #[tokio::test]
+    async fn users_wait_for_a_host_that_takes_over_a_minute() -> Result<()> {
+        default_probe_waits_for_every_host(Duration::from_secs(24)).await
+    }
 
     #[tokio::test]
     async fn probes_arrive_over_xds() -> Result<()> {
@@ -241,7 +275,8 @@ mod long {
             for options in [" --ready https://shop.test/up", ""] {
                 run(stack, &job(options), 1, "testing build a on v2 failed").await?;
             }
-            ensure!(error_mails.load(Ordering::Relaxed) == 1, "{error_mails:?}");
+            // The default probe makes one round of calls.
+            ensure!(error_mails.load(Ordering::Relaxed) == 32, "{error_mails:?}");
             Ok(())
         })
         .await

@@ -305,6 +305,7 @@ async fn results_tell_what_changed_and_late_goals_start_late() {
     );
     fixture.get(&RESULTS.replace("button", "other")).await;
     let goals = "goals: [{ name: buy, event: order }, { name: share, event: share }]";
+    edit(&fixture, &policy(&[goals])).await;
     edit(
         &fixture,
         &policy(&[goals]).replace("color: green", "color: blue"),

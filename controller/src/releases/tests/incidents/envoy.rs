@@ -196,11 +196,19 @@ impl Envoy {
     ) {
         let (host, probes) = (Host::at(now), plan.probes());
         self.prober.on_tick(&host, probes, self.reporter.open());
-        for (token, cluster, _) in host.calls.take() {
-            let status = Attempt::of(call(&cluster), PROBE_TIMEOUT)
-                .status
-                .to_string();
-            self.prober.on_response(token, status.as_bytes(), &Vec::new);
+        let next_call = || host.calls.borrow_mut().pop();
+        // One call stands for a tick's round, so that probes take neither a slot's capacity nor the world's random numbers.
+        let mut statuses = std::collections::BTreeMap::new();
+        while let Some((token, cluster, _)) = next_call() {
+            let status = statuses
+                .entry(cluster)
+                .or_insert_with_key(|it| match call(it) {
+                    Reply::ConnectTimeout => 504,
+                    reply => Attempt::of(reply, PROBE_TIMEOUT).status,
+                });
+            self.prober
+                .on_response(token, status.to_string().as_bytes(), &Vec::new);
+            self.prober.continue_runs(&host);
         }
     }
 

@@ -34,7 +34,7 @@ fn major_of_the_candidate_alone_reaches_it_at_any_share() {
             ("", "v2", found),
             ("", "v2.0", found),
             ("", "v2.3", found),
-            ("", "v2.4", unknown),
+            ("", "v2.4", found),
             ("", "v3", unknown),
             ("", "v1", "v1;reason=query"),
             ("minors: exact", "v2", found),
@@ -89,6 +89,7 @@ fn color_parameter_counts_last_and_only_for_lanes() {
 
 #[test]
 fn caches_learn_of_every_choice_outside_the_url() {
+    const VERSIONS: &str = "accept, x-api-version";
     let second_group = "experiment: { experiment: e, unit: [{ header: u }], groups: [{ name: a, weight: 0 }, { name: b, weight: 100 }] }
     detect: [path]
     color_sources: [query]";
@@ -118,8 +119,8 @@ fn caches_learn_of_every_choice_outside_the_url() {
                 "x-traffic-tag",
                 true,
             ),
-            ("", "", "x-api-version: 2", "accept, x-api-version", false),
-            ("", "", "x-api-version: 9", "accept, x-api-version", false),
+            ("", "", "x-api-version: 2", VERSIONS, false),
+            ("", "", "x-api-version: 9", VERSIONS, false),
             (
                 "detect: [content_type]",
                 "",
@@ -139,6 +140,13 @@ fn caches_learn_of_every_choice_outside_the_url() {
             (token, "", "x-stage: v2", "", false),
             (second_group, "", "u: 7", "u", false),
         ] {
+            // With two API numbers, every response names the headers that select one.
+            let selects = !more.contains("detect:") && !more.contains("caching:");
+            let vary = match (selects, vary) {
+                (true, "" | VERSIONS) => VERSIONS.to_owned(),
+                (true, _) => format!("{VERSIONS}, {vary}"),
+                (false, _) => vary.to_owned(),
+            };
             let answer = get(&mut release(weight, more), query, sent);
             let found = (
                 header(&answer, "x-ombre-vary").unwrap_or_default(),
@@ -146,7 +154,7 @@ fn caches_learn_of_every_choice_outside_the_url() {
             );
             assert_eq!(
                 found,
-                (vary, is_private),
+                (&*vary, is_private),
                 "{query} {sent} at {weight} % {more}"
             );
         }

@@ -22,8 +22,18 @@ impl CountedRequest {
 
     /// A hash of its service, version and build, if a release counts it.
     pub fn build_key(&self) -> Option<u64> {
-        let seed = u64::from(self.version()?.build) << 8 | u64::from(self.version);
-        Some(xxh64(self.service.as_ref()?.name.as_bytes(), seed))
+        self.service.as_ref()?.build_key(self.version)
+    }
+
+    /// The same, if a rollback would have to close its stream.
+    pub fn candidate_key(&self) -> Option<u64> {
+        self.build_key()
+            .filter(|_| self.details.closes == Some(self.version))
+    }
+
+    /// Whether its method is `GET`.
+    pub fn is_get(&self) -> bool {
+        matches!(self.details.summary.request_line(), [b"GET", _])
     }
 
     /// A hash of its service, or zero if no release counts it.

@@ -1,5 +1,7 @@
 //! Answers the controller's questions about the contract of a release.
 
+use std::collections::BTreeSet;
+
 use ombre_plan::outcomes::Content;
 
 use super::Member;
@@ -21,6 +23,19 @@ impl Member {
     pub fn reconnects(&self) -> Vec<u32> {
         let users = || self.observed().contract.reconnects();
         self.release.has_users().then(users).unwrap_or_default()
+    }
+
+    /// The users who have carried much of its traffic, after those that are `known`. A token that has been split is not
+    /// seen again, so they stay until the candidate loses its users.
+    #[must_use]
+    pub fn heavy_users(&self, known: &[u32]) -> Vec<u32> {
+        const MOST: usize = 4;
+        if !self.release.has_users() {
+            return Vec::new();
+        }
+        let found = BTreeSet::from_iter(self.observed().evidence.heavy_users());
+        let new = found.into_iter().filter(|it| !known.contains(it));
+        known.iter().copied().chain(new).take(MOST).collect()
     }
 
     /// The hashes of the keys whose names its verdict needs.

@@ -171,6 +171,11 @@ impl Ledger {
         self.at = now;
     }
 
+    /// Its recent requests.
+    pub(super) const fn requests(&self) -> f64 {
+        self.all[1].requests
+    }
+
     /// Whether the version has more users than could be set aside.
     pub(super) fn has_crowd(&self) -> bool {
         let units = self.units.values();

@@ -74,6 +74,18 @@ struct Blame {
 }
 
 impl Units {
+    /// The units that have sent much of both versions' recent requests. One of four equal callers has not.
+    pub(super) fn heavy(&self) -> impl Iterator<Item = u32> {
+        const SHARE: f64 = 0.4;
+        const FEWEST_REQUESTS: f64 = 40.0;
+        let Sides { candidate, stable } = &self.ledgers;
+        let all = candidate.requests() + stable.requests();
+        let units = candidate.units.iter().chain(&stable.units);
+        let heavy = units
+            .filter(move |(_, it)| it.record.window().requests >= FEWEST_REQUESTS.max(SHARE * all));
+        heavy.map(|(id, _)| *id)
+    }
+
     /// Takes the rows of one version. Returns the earlier rows of units that are set aside from now on.
     pub(super) fn observe(&mut self, side: Side, tick: &TickRows<'_>) -> Vec<(Moment, Row)> {
         let (now, settings) = (tick.now, tick.settings);

@@ -49,12 +49,63 @@ async fn transfer(address: SocketAddr, ask: Ask, withheld: usize) -> Result<()> 
     Ok(())
 }
 
-async fn streams_meet_the_build_before_home_does(filter: FilterKind) -> Result<()> {
+async fn shop_with_streams(filter: FilterKind) -> Result<Shop> {
     let mut endless = route("/", "shop");
     endless["route"]["timeout"] = json!("0s");
     let upgrades = json!([{ "upgrade_type": "websocket" }]);
     let manager = json!({ "upgrade_configs": upgrades, "route_config": table(&json!([endless])) });
-    let shop = Shop::with_filter(filter, manager).await?;
+    Shop::with_filter(filter, manager).await
+}
+
+/// The requests that open a user's WebSocket and event stream.
+fn streams_of(user: u32) -> [Ask; 2] {
+    let get = |path| Ask::get(path).header("x-user-id", user.to_string());
+    let socket = get("/socket").header("connection", "upgrade");
+    [
+        socket.header("upgrade", "websocket"),
+        get("/events").header("accept", "text/event-stream"),
+    ]
+}
+
+async fn refused_build_has_no_streams_after_the_verdict(filter: FilterKind) -> Result<()> {
+    let shop = shop_with_streams(filter).await?;
+    shop.site.prints("release shop --build r2", 0, "")?;
+    let both = ["canary", "shop"];
+    shop.site.is_served_by(&Ask::get("/"), &both).await?;
+    let accepted = Arc::new(AtomicU32::new(0));
+    let count = Arc::clone(&accepted);
+    let _home = Misbehaving::in_place_of(&shop.site.upstreams[0], |path, _| conduct(path)).await?;
+    let _canary = Misbehaving::in_place_of(&shop.canary, move |path, _| match path {
+        "/socket" | "/events" => {
+            count.fetch_add(1, Ordering::Relaxed);
+            conduct(path)
+        }
+        _ => Conduct::Status(500),
+    })
+    .await?;
+    let mut clients = JoinSet::new();
+    for ask in (0..40).flat_map(streams_of) {
+        let mut stream = TcpStream::connect(shop.site.traffic).await?;
+        stream.write_all(&ask.encode()).await?;
+        stream.read_exact(&mut [0; 12]).await?;
+        clients.spawn(async move { drop(stream.read_to_end(&mut Vec::new()).await) });
+    }
+    // The controller learns of them with the next report.
+    sleep(Duration::from_secs(2)).await;
+
+    let _load = shop.users(&Ask::new("POST", "/orders"))?;
+    shop.releases(2, "rolled back")?;
+    let closed = std::iter::from_fn(|| clients.try_join_next()).count();
+    let at_canary = accepted.load(Ordering::Relaxed) as usize;
+    ensure!(
+        closed == at_canary && closed > 0,
+        "{closed} of {at_canary} streams are closed"
+    );
+    Ok(())
+}
+
+async fn streams_meet_the_build_before_home_does(filter: FilterKind) -> Result<()> {
+    let shop = shop_with_streams(filter).await?;
     let (is_broken, accepted) = (Arc::new(AtomicBool::new(true)), Arc::new(AtomicU32::new(0)));
     let (refuses, count) = (Arc::clone(&is_broken), Arc::clone(&accepted));
     let _home = Misbehaving::in_place_of(&shop.site.upstreams[0], |path, _| conduct(path)).await?;
@@ -72,11 +123,7 @@ async fn streams_meet_the_build_before_home_does(filter: FilterKind) -> Result<(
     for user in 0..40 {
         let of_user = |method, path| Ask::new(method, path).header("x-user-id", user.to_string());
         let events = |ask: Ask| ask.header("accept", "text/event-stream");
-        let socket = of_user("GET", "/socket").header("connection", "upgrade");
-        for ask in [
-            socket.header("upgrade", "websocket"),
-            events(of_user("GET", "/events")),
-        ] {
+        for ask in streams_of(user) {
             holders.spawn(hold(shop.site.traffic, ask));
         }
         for (ask, withheld) in [
@@ -111,4 +158,7 @@ async fn streams_meet_the_build_before_home_does(filter: FilterKind) -> Result<(
     Ok(())
 }
 
-with_both_filters!(streams_meet_the_build_before_home_does);
+with_both_filters!(
+    refused_build_has_no_streams_after_the_verdict,
+    streams_meet_the_build_before_home_does
+);

@@ -120,7 +120,7 @@ fn undo_that_mislabels(paths: &'static [&str]) -> Scenario {
 #[test]
 fn undo_is_reverted_if_most_bodies_are_corrupt() {
     let most = undo_that_mislabels(&["/", "/cart", "/orders"]);
-    ends(&most, &[PROMOTED, REFUSED], "users are back on home");
+    ends(&most, &[PROMOTED, REFUSED], "are back on build r2 on home");
     let few = undo_that_mislabels(&["/cart"]);
     ends(&few, &[PROMOTED, PROMOTED], "build r1");
 }
