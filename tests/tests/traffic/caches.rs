@@ -198,8 +198,14 @@ async fn testers_answer_reaches_no_other_user() -> Result<()> {
                 let (asked, _) = asked_upstreams(stack, cache.address(), &path)
                     .await
                     .context(path.clone())?;
+                // A cache that ignores `Vary` would serve one API's response to clients of the other.
+                let expected = if caching == "private" {
+                    USERS as u64
+                } else {
+                    1
+                };
                 ensure!(
-                    asked == 1,
+                    asked == expected,
                     "{path}: {asked} ordinary requests missed the cache"
                 );
             }

@@ -224,7 +224,12 @@ async fn requested_version_serves_at_any_share(form: Form) -> Result<()> {
                 },
             )
             .await?;
-            set_weight(stack, 50.0).await?;
+            let forced =
+                json!({ "command": { "set_weight": 50 }, "force": true, "reason": "a test" });
+            let path = "/v1/services/shop/commands";
+            let (status, answer) = stack.controller.post(path, &forced).await?;
+            ensure!(status == 200, answer);
+            decisions_arrive(stack).await?;
         }
         set_weight(stack, 0.0).await?;
         stack

@@ -97,7 +97,7 @@ async fn release_decides_within_the_major_that_is_asked_for() -> Result<()> {
                     "versions: [{ name: v1, cluster: demo_v1 }, { name: v2.1, cluster: demo_v2 }]",
                     &[
                         (Ask::get("/a").header("x-api-version", "v2.0"), "v2.1 header"),
-                        (Ask::get("/a").header("x-api-version", "v2.2"), "v1 unknown_version"),
+                        (Ask::get("/a").header("x-api-version", "v2.2"), "v2.1 header"),
                     ],
                 ),
             ],

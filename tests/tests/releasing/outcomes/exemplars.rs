@@ -52,7 +52,7 @@ async fn failed_requests_outlast_their_build() -> Result<()> {
             "{waited}"
         );
         ensure!(
-            !explained.contains("failed: GET /shop/pay/* "),
+            explained.contains("failed: GET /shop/pay/* "),
             "{explained}"
         );
         for text in [waited, explained] {

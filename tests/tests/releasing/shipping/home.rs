@@ -86,7 +86,13 @@ async fn one_line_brings_only_good_builds_home() -> Result<()> {
         let _load = traffic(stack)?;
         stack.v2.set_faults(failing());
         run(stack, &line("--build c"), 2, "build a on v1 is stable").await?;
-        run(stack, &line("--undo"), 2, "build b rolled back from 50%").await?;
+        run(
+            stack,
+            &line("--undo --build b"),
+            2,
+            "build b rolled back from 50%",
+        )
+        .await?;
         deployed(stack, "v2=c v2=b").await?;
         serves(stack, "v1").await
     })

@@ -89,7 +89,7 @@ async fn failed_build_gets_a_weight_only_by_force() -> Result<()> {
             run(stack, line, 1, "this build has failed").await?;
             serves(stack, "v1").await?;
             run(stack, &format!("{line} --force"), 0, "30%").await?;
-            run(stack, "status shop", 0, "held").await
+            run(stack, "status shop", 0, "hold at this weight").await
         })
         .await
 }
