@@ -61,16 +61,16 @@ test("a pause and a rollback apply although the ramp has moved", async ({ demo, 
   await demo.start();
   await signIn(page, `${demo.address()}/#/release/shop`, "bob");
   await expect(status(page, "Phase")).toHaveText("held");
-  await demo.command("shop", "promote");
-  for (const [verb, phase] of [
-    ["Pause", "paused"],
-    ["Roll back", "rolled back"],
-  ] as const) {
+  const applyAfterStep = async (verb: string, share: number) => {
     await button(page, verb).click();
-    await demo.command("shop", verb === "Pause" ? "promote" : { set_weight: 60 });
+    await demo.command("shop", { set_weight: share });
     await confirm(page);
-    await expect(status(page, "Phase")).toContainText(phase);
-  }
+    await expect(page.locator("dialog")).toHaveCount(0);
+  };
+  await applyAfterStep("Pause", 30);
+  expect((await demo.api("services/shop")).holds).toContainEqual(expect.objectContaining({ by: "paused" }));
+  await applyAfterStep("Roll back", 60);
+  await expect(status(page, "Phase")).toContainText("rolled back");
 });
 
 test("an operator sees the jobs, and cancels one whose deployment hangs", async ({ demo, page }) => {
@@ -149,9 +149,8 @@ test("a build is one release, with its stages and endpoints", async ({ demo, pag
   await release("home");
   await expect(steps.locator("[aria-current] b")).toHaveText("Home");
   await expect(region(page, "Recent releases").locator("tbody tr")).toHaveText([/^r2on canary/]);
-  await button(page, "Roll back").click();
-  await expect(page.getByRole("dialog")).toContainText(/Not possible now: Both slots run the new build.*--undo/i);
-  await page.keyboard.press("Escape");
+  await expect(button(page, "Roll back")).toHaveCount(0);
+  await expect(demo.command("cart", { rollback: { force: false } })).rejects.toThrow(/both slots run.*--undo/);
 
   const path = "GET /<img src=x>/**b**";
   await page.route("**/v1/services/cart/endpoints", async (route) => {

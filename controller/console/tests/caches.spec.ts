@@ -83,7 +83,10 @@ test("the first load after a rollback has the stable build's scripts", async ({ 
 
   ombre("rollback shop --reason errors");
   await allGet("good").toBe(true);
+  // The list of refused builds follows the rollback in the next policy.
+  const dated = { headers: { "if-modified-since": new Date("2026-02-01").toUTCString() } };
+  await expect.poll(async () => (await fetch(`${url}dated.js`, dated)).status, { timeout: 10_000 }).toBe(200);
   await page.goto("about:blank");
   await page.goto(url);
-  await expect(page).toHaveTitle("good good");
+  await expect(page).toHaveTitle("good good", { timeout: 10_000 });
 });

@@ -90,7 +90,10 @@ test("an experiment shows its winner, and an operator ships it", async ({ demo, 
 
   await open(page, "History");
   await button(page, "Experiments").click();
-  await expect(page.getByRole("listitem")).toHaveText([/shop experiment button is shipped.*bob: <img/]);
+  await expect(page.getByRole("listitem")).toHaveText([
+    /shop experiment button is shipped.*bob: <img/,
+    /green of experiment button is stopped/,
+  ]);
   await open(page, "shop");
 
   await test.step("events, changes, rare goals and a mismatch are shown", async () => {

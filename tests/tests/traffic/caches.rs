@@ -195,15 +195,11 @@ async fn testers_answer_reaches_no_other_user() -> Result<()> {
                 )
                 .await?;
                 ensure!(answer.echo()?.version == other, "{path}: {}", answer.seen());
-                let (asked, _) = asked_upstreams(stack, cache.address(), &path)
+                let (asked, sent) = asked_upstreams(stack, cache.address(), &path)
                     .await
                     .context(path.clone())?;
                 // A cache that ignores `Vary` would serve one API's response to clients of the other.
-                let expected = if caching == "private" {
-                    USERS as u64
-                } else {
-                    1
-                };
+                let expected = if caching == "private" { sent } else { 1 };
                 ensure!(
                     asked == expected,
                     "{path}: {asked} ordinary requests missed the cache"
