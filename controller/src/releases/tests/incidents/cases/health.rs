@@ -160,15 +160,16 @@ fn alert_names_the_envoy_that_cannot_reach_the_version() {
 #[test]
 fn slots_with_the_same_errors_have_the_same_health() {
     let job = aborted(RELEASE, Abort::Kill, 130);
-    let trace = world::play(&shop(
-        Traffic::BUSY,
-        &[job],
-        &[Fault::new(Target::Shared, Errors(20), 160)],
-    ));
+    let faults = [Fault::new(Target::Shared, Errors(20), 160)];
+    // A trial may take the canary's requests away for a while.
+    let trace = world::play(&Scenario {
+        duration: 260,
+        ..shop(Traffic::BUSY, &[job], &faults)
+    });
     let slots = trace.health[0].versions.iter().take(2);
     assert!(
         slots.map(|it| &it.health).eq(["failing"; 2]),
-        "{:?}",
+        "{trace}{:?}",
         trace.health
     );
 }
