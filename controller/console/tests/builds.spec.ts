@@ -150,6 +150,7 @@ test("a build is one release, with its stages and endpoints", async ({ demo, pag
   await expect(steps.locator("[aria-current] b")).toHaveText("Home");
   await expect(region(page, "Recent releases").locator("tbody tr")).toHaveText([/^r2on canary/]);
   await expect(button(page, "Roll back")).toHaveCount(0);
+  await expect(region(page, "Builds").locator("code")).toContainText("ombre release cart --undo --build");
   await expect(demo.command("cart", { rollback: { force: false } })).rejects.toThrow(/both slots run.*--undo/);
 
   const path = "GET /<img src=x>/**b**";

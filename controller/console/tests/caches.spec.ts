@@ -15,7 +15,8 @@ const address = (port_value: number) => ({ socket_address: { address: "127.0.0.1
 /** Serves files as a web server without entity tags does. Returns its port. */
 async function serve(build: string, modified: Date) {
   const files: Record<string, [string, string, string]> = {
-    "/": ["text/html", "no-cache", `<script src="/dated.js"></script>`],
+    "/": ["text/html", "no-cache", `<script src="/dated.js"></script><script src="/kept.js"></script>`],
+    "/kept.js": ["text/javascript", "max-age=86400", `document.title += " ${build}"`],
     "/dated.js": ["text/javascript", "no-cache", `document.title = "${build}"`],
   };
   const server = createServer((request, response) => {
@@ -66,7 +67,7 @@ async function startSite(demo: Demo) {
   return { url: `http://127.0.0.1:${listener}/`, ombre };
 }
 
-test("a script that is revalidated by its date does not outlive a rollback", async ({ demo, page }) => {
+test("cached scripts do not outlive a rollback", async ({ demo, page }) => {
   const { url, ombre } = await startSite(demo);
   const builds = async (user: number) => {
     const answer = await fetch(`${url}dated.js`, { headers: { "x-user-id": `${user}` } });
@@ -78,7 +79,7 @@ test("a script that is revalidated by its date does not outlive a rollback", asy
   ombre("set-weight shop 99.999 --reason test");
   await allGet("bad").toBe(true);
   await page.goto(url);
-  await expect(page).toHaveTitle("bad");
+  await expect(page).toHaveTitle("bad bad");
 
   ombre("rollback shop --reason errors");
   await allGet("good").toBe(true);
@@ -87,5 +88,9 @@ test("a script that is revalidated by its date does not outlive a rollback", asy
   await expect.poll(async () => (await fetch(`${url}dated.js`, dated)).status, { timeout: 10_000 }).toBe(200);
   await page.goto("about:blank");
   await page.goto(url);
-  await expect(page).toHaveTitle("good");
+  // Chromium obeys `Clear-Site-Data` for its disk cache, but a tab keeps fresh files in its own memory.
+  await expect(page).toHaveTitle(/^good /);
+  const tab = await page.context().newPage();
+  await tab.goto(url);
+  await expect(tab).toHaveTitle("good good");
 });

@@ -5,7 +5,12 @@ import { BUILD_ACTIONS, type BuildAction, BuildDialog, OFFERED } from "../action
 import type { Schema } from "../api/types";
 import { Card } from "../parts/Layout";
 import { MemberOf } from "../parts/MemberOf";
-import { Verbatim } from "../parts/Text";
+import { Sentence, Verbatim } from "../parts/Text";
+
+/** No button can help while users return to home, because the earlier build has to be deployed again. */
+const wayBack = ({ service, previous }: Schema["BuildsStatus"]) =>
+  "Both slots run this build, so a rollback would move no user off it. To go back, run " +
+  `\`ombre release ${service} --undo --build ${previous ?? "BUILD"} -- DEPLOY\`.`;
 
 export function Builds({ view, mayOperate }: { view: Schema["BuildsStatus"]; mayOperate: boolean }) {
   const [action, setAction] = useState<BuildAction>();
@@ -26,6 +31,11 @@ export function Builds({ view, mayOperate }: { view: Schema["BuildsStatus"]; may
       <p>
         <Verbatim text={view.text} />
       </p>
+      {view.home === "returning" && (
+        <p>
+          <Sentence text={wayBack(view)} />
+        </p>
+      )}
       {action && <BuildDialog action={action} slots={view} close={() => setAction(undefined)} />}
     </Card>
   );
