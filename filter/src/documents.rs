@@ -2,8 +2,8 @@
 //! where documents wait ([`Inbox`]) and where the leases are ([`TurnRecord`]).
 
 use ombre_plan::active::{ActivePlan, Applied, ApplyError};
+use ombre_plan::decisions::Lapse;
 use ombre_plan::document::{Kind, Revision, split};
-use ombre_plan::expiry::Lapse;
 use ombre_plan::switches::Switches;
 use ombre_plan::turns::Turns;
 

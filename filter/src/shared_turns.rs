@@ -1,7 +1,7 @@
 //! The fail-backs that this Envoy has seen and the state of its leases, in shared memory: one record for all workers, which outlives their
 //! VMs and configurations.
 
-use ombre_plan::expiry::Lapse;
+use ombre_plan::decisions::Lapse;
 use ombre_plan::turns::Turns;
 
 use crate::documents::TurnRecord;

@@ -1,7 +1,7 @@
 //! The wasm workers of this Envoy as the poller sees them: which ones live, and which documents they run.
 
+use ombre_plan::decisions::Lapse;
 use ombre_plan::document::{Kind, Revision};
-use ombre_plan::expiry::Lapse;
 use ombre_plan::filter_kind::FilterKind;
 
 use crate::crashes::VmCount;

@@ -8,11 +8,11 @@ use std::time::Duration;
 use ombre_filter::config::{PollerConfig, Token};
 use ombre_filter::documents::{Inbox, LatestRevisions};
 use ombre_filter::metrics::FilterMetrics;
-use ombre_filter::outcomes::{Leases, Prober, Reporter, TICK, Uplink, Uploader};
+use ombre_filter::outcomes::{Leases, Prober, Reporter, ServedHosts, TICK, Uplink, Uploader};
 use ombre_filter::poller::{Poller, Workers, WorkersReport};
 use ombre_filter::startup::LONGEST_WAIT;
+use ombre_plan::decisions::Lapse;
 use ombre_plan::document::{Kind, Revision};
-use ombre_plan::expiry::Lapse;
 use ombre_plan::filter_kind::FilterKind;
 
 use crate::config::{BootstrapConfig, ModuleConfigError};
@@ -32,6 +32,7 @@ pub(crate) struct Bootstrap<H> {
 struct Running<H> {
     role: Role<H>,
     prober: Prober,
+    hosts: ServedHosts,
     leases: Leases,
     reporter: Reporter,
     uploader: Uploader,
@@ -101,6 +102,7 @@ impl<H: BootstrapHost> Bootstrap<H> {
             uploader: Uploader::new(role.host()),
             role,
             prober: Prober::default(),
+            hosts: ServedHosts::default(),
             leases: Leases::default(),
             reporter,
             uplink,
@@ -182,17 +184,18 @@ impl<H: BootstrapHost> Running<H> {
     fn report(&mut self) {
         let (period, host) = (self.report_period(), self.role.host());
         outcomes::follow_streams(&process::stream_orders(), host.now_us());
-        let counted = outcomes::collect(host.now_us(), period.is_some());
+        let counted = outcomes::collect(host.now_us(), period.is_some(), &mut self.hosts);
         self.reporter.open().merge(&counted);
         if let Some(period) = period {
             let (before, shares) = (process::lapse(), process::leased_shares());
             let state = (before.as_ref(), self.reporter.take_renewal());
-            let after = self.leases.on_tick(host, state, &shares, &counted);
+            let seen = (&counted, &self.hosts);
+            let after = self.leases.on_tick(host, state, &shares, seen);
             if after != before {
                 process::set_lapse(after);
             }
-            self.prober
-                .on_tick(host, &process::probes(), self.reporter.open());
+            let probes = self.hosts.address(process::probes());
+            self.prober.on_tick(host, &probes, self.reporter.open());
             self.reporter.set_monitoring(process::is_monitoring());
             self.reporter.on_tick(host, &self.uplink, period);
         }

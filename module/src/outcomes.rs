@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use ombre_filter::host::Clock;
-use ombre_filter::outcomes::{Recorder, ThreadState};
+use ombre_filter::outcomes::{Recorder, ServedHosts, ThreadState};
 use ombre_plan::experiments::Observations;
 use ombre_plan::monitoring::FlowId;
 use ombre_plan::outcomes::{Batch, StreamOrders};
@@ -75,8 +75,8 @@ pub(crate) fn record(call: impl FnOnce(&mut Recorder)) {
     }
 }
 
-/// Takes what all threads have counted.
-pub(crate) fn collect(now_us: u64, is_ticking: bool) -> Batch {
+/// Takes what all threads have counted, and adds the hosts that they have seen.
+pub(crate) fn collect(now_us: u64, is_ticking: bool, hosts: &mut ServedHosts) -> Batch {
     let mut sum = Batch::default();
     for recorder in lock(&RECORDERS).iter() {
         lock(recorder).heartbeat(is_ticking.then_some(now_us));
@@ -84,6 +84,9 @@ pub(crate) fn collect(now_us: u64, is_ticking: bool) -> Batch {
         let counted = lock(recorder).take(now_us);
         sum.merge(&counted);
         lock(recorder).note_open(&mut sum, now_us);
+        if let Some(own) = lock(recorder).hosts.take_news() {
+            hosts.merge(own);
+        }
     }
     sum
 }

@@ -7,7 +7,7 @@ use arc_swap::{ArcSwap, ArcSwapOption};
 use ombre_filter::documents::{ActiveDocuments, LatestRevisions, TurnRecord};
 use ombre_filter::host::Clock;
 use ombre_plan::active::PlanSnapshot;
-use ombre_plan::expiry::Lapse;
+use ombre_plan::decisions::Lapse;
 use ombre_plan::switches::Switches;
 use ombre_plan::turns::Turns;
 

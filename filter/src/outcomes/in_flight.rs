@@ -13,6 +13,7 @@ use super::ending::{Body, Destination, Head, ending, flag_names, is_local_failur
 use super::graphql::{GraphqlResult, MissStreaks};
 use super::origins::AllowedOrigins;
 use super::response::Response;
+use super::served_hosts::ServedHosts;
 use super::stall::StallWatch;
 use crate::host::{Exchange, ExchangeNumber};
 
@@ -32,6 +33,7 @@ pub(super) struct Sinks<'s> {
     pub(super) sampler: &'s mut Sampler,
     pub(super) misses: &'s mut MissStreaks,
     pub(super) origins: &'s mut AllowedOrigins,
+    pub(super) hosts: &'s mut ServedHosts,
     pub(super) bodies: &'s mut BodySampler,
     pub(super) backlog: &'s mut Backlog<Box<Finished>>,
     pub(super) stalls: &'s StallWatch,
@@ -133,6 +135,9 @@ impl InFlight {
             && self.head().is_some_and(|it| {
                 it.body == Body::Whole && it.is_complete && it.status.is_success()
             });
+        if is_clean && let Some((service, name)) = self.request.sampled_host() {
+            sinks.hosts.note(service, name);
+        }
         let flags = if is_clean {
             0
         } else {

@@ -1,9 +1,11 @@
 //! Drives the [expiry](ombre_plan::expiry) of shares, where an Envoy's counts meet: beside its reporter.
 
-use ombre_plan::expiry::{Expiry, Lapse, LeasedShare};
+use ombre_plan::decisions::Lapse;
+use ombre_plan::expiry::{Expiry, LeasedShare};
 use ombre_plan::outcomes::Batch;
 
 use super::prober::Prober;
+use super::served_hosts::ServedHosts;
 use crate::host::Uploads;
 
 /// The leases of one Envoy.
@@ -22,14 +24,14 @@ impl Leases {
         host: &impl Uploads,
         (before, is_renewed): (Option<&Lapse>, bool),
         shares: &[LeasedShare],
-        counted: &Batch,
+        (counted, hosts): (&Batch, &ServedHosts),
     ) -> Option<Lapse> {
         if is_renewed {
             self.expiry.renew();
         } else if before.is_some() {
             self.expiry.run_out();
         }
-        let (probes, mut seen) = (self.expiry.probes(shares), Batch::default());
+        let (probes, mut seen) = (hosts.address(self.expiry.probes(shares)), Batch::default());
         self.prober.on_tick(host, &probes, &mut seen);
         let after = self.expiry.advance(shares, [counted, &seen], host.now_ms());
         if after.as_ref() != before && !shares.is_empty() {

@@ -13,6 +13,7 @@ use super::destination::ClusterNaming;
 use super::graphql::MissStreaks;
 use super::in_flight::{Finished, InFlight, Sinks, Uncacheable};
 use super::origins::AllowedOrigins;
+use super::served_hosts::ServedHosts;
 use super::stall::StallWatch;
 use super::streams::Streams;
 use crate::entry::forbid_storing;
@@ -30,6 +31,8 @@ pub struct Recorder {
     pub observer: Observer,
     /// Counts the requests of monitored services, and picks their sample.
     pub census: Census,
+    /// Where probes can reach its services.
+    pub hosts: ServedHosts,
     protector: Option<Protector>,
     in_flight: RequestTable<InFlight>,
     ended: Batch,
@@ -241,6 +244,7 @@ impl Recorder {
             sampler: &mut self.sampler,
             misses: &mut self.misses,
             origins: &mut self.origins,
+            hosts: &mut self.hosts,
             bodies: &mut self.bodies,
             backlog: &mut self.backlog,
             stalls: &self.stalls,

@@ -8,7 +8,7 @@ use ombre_plan::expiry::LeasedShare;
 use ombre_plan::outcomes::{Batch, NamedUnits, Report};
 use ombre_plan::probe::Probe;
 
-use super::{Leases, Prober, Recorder, Reporter, Uplink, Uploader};
+use super::{Leases, Prober, Recorder, Reporter, ServedHosts, Uplink, Uploader};
 use crate::documents::TurnRecord;
 use crate::host::{Entropy, SharedMemory, Uploads};
 use crate::lease::Lease;
@@ -22,6 +22,7 @@ const PLAIN_OUTBOX: &str = "ombre/outcomes/1";
 const TRAFFIC_OUTBOX: &str = "ombre/traffic/1";
 const CHAINS_OUTBOX: &str = "ombre/chains/1";
 const BODIES_OUTBOX: &str = "ombre/bodies/1";
+const HOSTS: &str = "ombre/hosts/1";
 const ZONE: &str = "ombre/zone/1";
 const UPLINK: &str = "ombre/uplink/1";
 
@@ -37,6 +38,8 @@ pub struct SharedOutcomes {
     lease: Lease,
     leases: Leases,
     shares: Vec<LeasedShare>,
+    /// Those of all VMs, as of this version of their key.
+    hosts: (ServedHosts, Option<u32>),
     /// Read when this VM gets the lease.
     uplink: Option<Uplink>,
 }
@@ -52,6 +55,7 @@ impl SharedOutcomes {
             lease: Lease::new(host, LEASE),
             leases: Leases::default(),
             shares: Vec::new(),
+            hosts: Default::default(),
             uplink: None,
         }
     }
@@ -63,6 +67,7 @@ impl SharedOutcomes {
         memory.create(TRAFFIC_OUTBOX);
         memory.create(CHAINS_OUTBOX);
         memory.create(BODIES_OUTBOX);
+        memory.create(HOSTS);
         memory.create(LEASE);
     }
 
@@ -85,6 +90,9 @@ impl SharedOutcomes {
         self.recorder.heartbeat(period.and(Some(now_us)));
         let mut counted = self.recorder.take(now_us);
         self.recorder.note_open(&mut counted, now_us);
+        if let Some(own) = self.recorder.hosts.take_news() {
+            share_hosts(host, own);
+        }
         let observer = &mut self.recorder.observer;
         if self.uploader.is_due(now_us / 1000, !observer.is_empty())
             && let Some(uplink) = read_uplink(host)
@@ -134,9 +142,13 @@ impl SharedOutcomes {
     }
 
     /// Runs the plan's probes, if this VM reports.
-    pub fn probe(&mut self, host: &impl Uploads, probes: &[Probe]) {
+    pub fn probe(&mut self, host: &(impl SharedMemory + Uploads), probes: &[Probe]) {
         let own = if self.uplink.is_some() { probes } else { &[] };
-        self.prober.on_tick(host, own, self.reporter.open());
+        if !own.is_empty() {
+            self.read_hosts(host);
+        }
+        let own = self.hosts.0.address(own.to_vec());
+        self.prober.on_tick(host, &own, self.reporter.open());
     }
 
     /// As [`Reporter::on_response`].
@@ -169,9 +181,21 @@ impl SharedOutcomes {
     fn follow_leases(&mut self, host: &(impl SharedMemory + Uploads), counted: &Batch) {
         let (before, is_renewed) = (host.lapse(), self.reporter.take_renewal());
         let state = (before.as_ref(), is_renewed);
-        let after = self.leases.on_tick(host, state, &self.shares, counted);
+        if !self.shares.is_empty() {
+            self.read_hosts(host);
+        }
+        let seen = (counted, &self.hosts.0);
+        let after = self.leases.on_tick(host, state, &self.shares, seen);
         if after != before {
             write_lapse(host, after.as_ref());
+        }
+    }
+
+    fn read_hosts(&mut self, memory: &impl SharedMemory) {
+        let (all, version) = memory.read(HOSTS);
+        if version != self.hosts.1 {
+            let all = postcard::from_bytes(&all.unwrap_or_default());
+            self.hosts = (all.unwrap_or_default(), version);
         }
     }
 
@@ -193,6 +217,14 @@ impl SharedOutcomes {
             append(memory, OUTBOX, &|bytes| counted.encode_into(bytes));
         }
     }
+}
+
+fn share_hosts(memory: &impl SharedMemory, own: &ServedHosts) {
+    memory.update(HOSTS, |before| {
+        let mut all: ServedHosts = postcard::from_bytes(before).unwrap_or_default();
+        all.merge(own);
+        (postcard::to_vec(&all).unwrap_or_default(), ())
+    });
 }
 
 fn append(memory: &impl SharedMemory, outbox: &str, encode: &dyn Fn(&mut Vec<u8>)) {

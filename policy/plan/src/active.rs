@@ -4,9 +4,9 @@
 use std::sync::Arc;
 
 pub use crate::classify::Scratch;
+use crate::decisions::Lapse;
 use crate::decisions::{DecisionTable, FreezeEnd};
 use crate::document::{self, DocumentError, Kind, Revision};
-use crate::expiry::Lapse;
 use crate::headers::HeaderMap;
 use crate::plan::Plan;
 pub use crate::snapshot::PlanSnapshot;

@@ -10,7 +10,6 @@ use postcard::{DeserializerError, UnexpectedEnd};
 use serde::{Deserialize, Serialize};
 
 use crate::document::DocumentError;
-use crate::expiry::{Lapse, ShareLease};
 use crate::share::Share;
 
 /// Why a part of a document's body cannot be read.
@@ -21,6 +20,24 @@ pub(crate) type DecodeError = DeserializerError<UnexpectedEnd, Infallible>;
 pub struct DecisionTable {
     /// In the order of the plan's services.
     pub services: Vec<ServiceDecision>,
+}
+
+/// A share that expires.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ShareLease {
+    /// The number of the candidate.
+    pub candidate: u8,
+    /// The number of the version that gets its users.
+    pub stable: u8,
+    /// The shares of one release group expire together.
+    pub group: u32,
+}
+
+/// An Envoy whose leases have run out.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Lapse {
+    /// The groups that keep their shares, because a stable build fails.
+    pub kept: Vec<u32>,
 }
 
 /// The decisions for a service.

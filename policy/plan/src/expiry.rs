@@ -6,8 +6,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use serde::{Deserialize, Serialize};
-
+use crate::decisions::{Lapse, ShareLease};
 use crate::outcomes::{Batch, CountedService, CountedVersion, Signal};
 use crate::probe::{Probe, ProbeOptions, ProbeRequest};
 use crate::snapshot::PlanSnapshot;
@@ -31,29 +30,11 @@ const MARGIN: f64 = 0.02;
 /// Each service has one probe, whose signals stay in Envoy.
 const PROBE_ID: u32 = 0;
 
-/// A share that expires.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ShareLease {
-    /// The number of the candidate.
-    pub candidate: u8,
-    /// The number of the version that gets its users.
-    pub stable: u8,
-    /// The shares of one release group expire together.
-    pub group: u32,
-}
-
 /// A lease with its service.
 #[derive(Clone, Debug)]
 pub struct LeasedShare {
     service: Arc<CountedService>,
     lease: ShareLease,
-}
-
-/// An Envoy whose leases have run out.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Lapse {
-    /// The groups that keep their shares, because a stable build fails.
-    pub kept: Vec<u32>,
 }
 
 /// Counts the leases of one Envoy down, and watches their stable builds.

@@ -89,6 +89,13 @@ impl ProbeRequest {
         }
     }
 
+    /// Sets the host of a call that has no URL.
+    pub fn default_to(&mut self, host: &str) {
+        if self.wanted == Wanted::Answer {
+            host.clone_into(&mut self.host);
+        }
+    }
+
     /// Its headers, with the pseudo-headers.
     pub fn headers(&self) -> [(&str, &str); 4] {
         [

@@ -2,7 +2,7 @@
 
 use ombre_plan::decisions::{DecisionTable, Diversion, Freeze, ServiceDecision};
 
-use ombre_plan::expiry::ShareLease;
+use ombre_plan::decisions::ShareLease;
 use ombre_plan::outcomes::build_tag;
 use ombre_plan::share::Share;
 

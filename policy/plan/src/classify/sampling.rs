@@ -91,6 +91,7 @@ impl Routed<'_> {
             health: Some(HealthSample {
                 service: Arc::clone(flow.service),
                 client: units.client(flow.service.seed),
+                host: self.request.authority().into(),
                 context: inner_hop.map(|hop| hop.error.map_or(Ok(()), Err)),
                 is_own_lane: self.is_own_lane(),
                 is_probe: self.choice.reason == Reason::Verification || units.is_probe(),

@@ -258,6 +258,8 @@ mod long {
                 }
             };
             replace(&stack.v2, Router::new().fallback(application)).await?;
+            let visit = Shot::new("visit", Ask::get("/shop/a").host("shop.test"), None);
+            let _load = Load::start(stack.envoy.address(), 1, PACE, vec![visit])?;
             // The failing test ends each job that has found its slot ready.
             let job = |options| line(&format!("--build a --smoke false{options}"));
             let plain = job(" --ready http://shop.test/up?key=s3cret --ready-timeout 5s");
@@ -275,8 +277,7 @@ mod long {
             for options in [" --ready https://shop.test/up", ""] {
                 run(stack, &job(options), 1, "testing build a on v2 failed").await?;
             }
-            // The default probe makes one round of calls.
-            ensure!(error_mails.load(Ordering::Relaxed) == 32, "{error_mails:?}");
+            ensure!(error_mails.load(Ordering::Relaxed) == 0, "{error_mails:?}");
             Ok(())
         })
         .await

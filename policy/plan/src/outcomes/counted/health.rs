@@ -16,6 +16,7 @@ use crate::smoke::SmokeRequest;
 pub(crate) struct HealthSample {
     pub(crate) service: Arc<MonitoredService>,
     pub(crate) client: Fingerprint,
+    pub(crate) host: Box<[u8]>,
     pub(crate) is_probe: bool,
     /// Whether its context was accepted, if it should have one.
     pub(crate) context: Option<Result<(), ContextError>>,
@@ -24,6 +25,12 @@ pub(crate) struct HealthSample {
 }
 
 impl CountedRequest {
+    /// Its service and its `Host`, if it is in the sample and no health check.
+    pub fn sampled_host(&self) -> Option<(&str, &[u8])> {
+        let health = self.health.as_ref().filter(|it| !it.is_probe)?;
+        Some((&health.service.counted.name, &health.host))
+    }
+
     /// Adds it to the sample of the version that served it, if it was picked. After a rescue that is the stable version, and
     /// the candidate gets a failure.
     pub fn sample_health(&self, batch: &mut Batch, last: Ending, micros: u64, is_rescued: bool) {
