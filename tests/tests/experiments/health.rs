@@ -192,7 +192,7 @@ mod long {
       sustained: { for: 3s, errors: 0.05 }
       evidence: { judge: 1s, short: 3s, window: 5s, longest: 30s, enough: 100 }
 ";
-        Stack::with(&policy(release), async |stack| {
+        Stack::with(&policy(&format!("      on_harm: alert\n{release}")), async |stack| {
             let _load = break_green(stack).await?;
             let named = [
                 "group green of experiment button is harmful: ",

@@ -278,6 +278,7 @@ mod long {
                     run(stack, "resume ui --reason test", 0, "also applied to shop").await?;
                     as_ui("rollback ui --reason test", 0, "also applied to shop").await?;
                     as_ui("promote ui --reason test", 1, refused).await?;
+                    run(stack, "set-weight shop 50 --force --reason test", 0, "50%").await?;
                     promote(stack, build).await?;
                     as_ui("release ui --undo", 1, refused).await?;
                 }

@@ -231,7 +231,8 @@ mod long {
                     let _operator = promoter(stack)?;
                     run(stack, "release shop --build 1 --wait", 0, "is promoted").await?;
                     run(stack, "release shop --undo --wait", 0, "v1 is stable").await?;
-                    run(stack, "release shop --undo", 0, "build 1 on v2 is stable").await?;
+                    let forward = "release shop --undo --build 1";
+                    run(stack, forward, 0, "build 1 on v2 is stable").await?;
                     stack.v1.close();
                     run(
                         stack,
