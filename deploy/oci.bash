@@ -12,11 +12,23 @@ mkdir -p "$root"/{dev,proc,run,sys,tmp,var/lib} "$work/layout/blobs/sha256"
 pack() { tar --sort=name --mtime=@0 --numeric-owner --format=ustar "$@"; }
 digest() { sha256sum "$1" | cut -d ' ' -f 1; }
 
-# add_libraries PROGRAM...: copies the libraries of these programs from this machine. A static program has none.
+# add_libraries PROGRAM...: copies the libraries of these programs from this machine. The image has no ld.so.cache, so they
+# go to a directory that its loader searches by itself. Fails unless that loader finds them all there.
 add_libraries() {
-    local file
-    { ldd "$@" 2>/dev/null | grep -oP '/\S+(?= \(0x)' || true; } | sort -u | while read -r file; do
-        install -D "$file" "$root$file"
+    local program loader directory library
+    for program in "$@"; do
+        # A static program has no loader.
+        loader=$(ldd "$program" 2>/dev/null | grep -oP '^\s+\K/\S+') || continue
+        directory=$("$loader" --help | grep -oPm 1 '/\S+(?= \(system search path\))')
+        install -D "$loader" "$root$loader"
+        for library in $(ldd "$program" | grep -oP '=> \K/\S+'); do
+            install -D "$library" "$root$directory/${library##*/}"
+        done
+        "$root$loader" --inhibit-cache --library-path "$root$directory" --list "$program" >"$work/loaded"
+        if grep -F '=>' "$work/loaded" | grep -vF "=> $root/" >&2; then
+            echo "error: the image would lack these libraries of $program" >&2
+            exit 1
+        fi
     done
 }
 
