@@ -21,7 +21,8 @@
           "@type": type.googleapis.com/envoy.extensions.transport_sockets.tls.v3.UpstreamTlsContext
           sni: ombre.internal
           common_tls_context:
-            # Without P-384, Envoy refuses a controller whose key is on that curve.
+            # Without P-384, Envoy refuses a controller whose key is on that curve. For an Ed25519 key, add
+            # `signature_algorithms: [ed25519]`.
             tls_params: { ecdh_curves: [P-256, P-384] }
             # This Envoy's own certificate. One of its DNS names or URIs must be the `node.id`, a SPIFFE URI with its
             # trust domain and its whole path. If the controller asks for no certificate, leave it out, and put a token

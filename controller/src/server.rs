@@ -35,6 +35,7 @@ use crate::experiments::{ExperimentSettings, Experiments};
 use crate::ha::reports::Reports;
 use crate::ha::{Elector, peers};
 use crate::http_clients::Clients;
+use crate::kubernetes::commands::Commands;
 use crate::kubernetes::reporter::Reporter;
 use crate::kubernetes::source::ReleaseSource;
 use crate::kubernetes::workloads::Workloads;
@@ -217,6 +218,12 @@ fn start_kubernetes(
         envoys: Arc::clone(&app.envoys),
         reports: Default::default(),
     };
+    let commands = Commands {
+        client: client.clone(),
+        reconciled: source.subscribe(),
+        publisher: Arc::clone(&app.publisher),
+        releases: app.releases.clone(),
+    };
     let reporter = Reporter {
         reports: workloads.reports.subscribe(),
         client,
@@ -225,6 +232,7 @@ fn start_kubernetes(
         releases: app.releases.clone(),
         envoys: Arc::clone(&app.envoys),
     };
+    tokio::spawn(commands.run());
     tokio::spawn(reporter.run());
     tokio::spawn(workloads.run());
     source

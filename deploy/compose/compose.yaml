@@ -11,7 +11,7 @@ services:
     scale: ${SCALE_canary:-0}
 
   envoy:
-    image: envoyproxy/envoy:v1.40.0
+    image: envoyproxy/envoy:v1.40.2
     command: [envoy, -c, /etc/envoy/ombre-envoy.yaml]
     # The directory, because ombre replaces its files and its socket.
     volumes: [".:/etc/envoy:ro"]

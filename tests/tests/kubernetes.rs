@@ -3,6 +3,7 @@
 mod argocd;
 mod candidates;
 mod chart;
+mod commands;
 mod control_plane;
 mod declarations;
 mod degrading;

@@ -3,6 +3,7 @@
 mod clients;
 mod config;
 mod faults;
+mod gateway;
 mod health;
 mod slow;
 mod swaps;

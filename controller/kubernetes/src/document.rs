@@ -127,10 +127,13 @@ pub(crate) fn check(
     settings: &Settings,
 ) -> Result<(Spec, Vec<Problem>), Problems> {
     let mut spec = Spec::parse(key, text, settings.proxy()).map_err(|it| problem(key, it))?;
-    let file = SourceFile {
+    let file_of = |spec: &Spec| SourceFile {
         name: key.document(),
-        text: policy(&[standalone(key, &spec, settings)]).to_string(),
+        text: policy(&[standalone(key, spec, settings)]).to_string(),
     };
+    let is_valid = |spec: &Spec| load(&[file_of(spec)], &NoFiles).is_ok();
+    spec.choose_safeguards(settings.proxy(), is_valid);
+    let file = file_of(&spec);
     let Loaded {
         policy,
         mut warnings,

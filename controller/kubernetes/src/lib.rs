@@ -5,6 +5,7 @@ pub mod awaited;
 pub mod binding;
 #[cfg_attr(not(feature = "client"), path = "no_client.rs")]
 pub mod client;
+pub mod command;
 mod compat;
 pub mod crd;
 mod declaration;

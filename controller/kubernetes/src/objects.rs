@@ -38,6 +38,8 @@ pub struct Release {
     pub spec: String,
     /// Its status as JSON.
     pub status: String,
+    /// The text of its [`ANNOTATION`](crate::command::ANNOTATION).
+    pub command: Option<String>,
 }
 
 /// One generation of one object.

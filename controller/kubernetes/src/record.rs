@@ -21,6 +21,9 @@ pub(crate) struct Record {
     pub(crate) release: String,
     /// What the user's Deployment may run. `None` if it was already paused with another template.
     pub(crate) stable: Option<Template>,
+    /// The `build_id` of that template. A new one ends a failover, and a promoted build keeps its open pages.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) stable_build: Option<String>,
     pub(crate) stage: Stage,
     /// How often this template has started over after it lost its pods.
     #[serde(default)]
@@ -109,6 +112,11 @@ impl Record {
     /// Makes a template the stable one. A template that is left by going back needs a canary again.
     pub(crate) fn accept(&mut self, template: Template) {
         self.forget(&template.revision);
+        if !self.is_stable(&template.revision) {
+            let promoted = self.stage.canary().map(|it| &it.build);
+            let promoted = promoted.filter(|it| it.revision == template.revision);
+            self.stable_build = Some(promoted.map_or_else(|| template.revision.clone(), Build::id));
+        }
         if self.previous.as_ref() == Some(&template.revision) {
             self.previous = None;
         } else if !self.is_stable(&template.revision) {
@@ -138,12 +146,15 @@ impl Record {
     /// What the policy of a Release follows.
     pub(crate) fn track(&self, release: &str) -> Track {
         let canary = self.stage.canary().filter(|_| self.release == release);
-        canary.map_or_else(Track::default, |canary| {
-            Track::Releasing(Build {
-                is_urgent: self.is_urgent(&canary.build.revision),
-                ..canary.build.clone()
-            })
-        })
+        let stable = self.stable_build.clone();
+        match canary {
+            None => Track::Settled(stable),
+            Some(Canary { build, .. }) => Track::Releasing(Build {
+                is_urgent: self.is_urgent(&build.revision),
+                stable,
+                ..build.clone()
+            }),
+        }
     }
 }
 

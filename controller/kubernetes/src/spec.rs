@@ -2,11 +2,13 @@
 //! The policy language checks all others.
 
 mod member;
+mod safeguards;
 mod workload;
 
 use std::collections::BTreeSet;
 
 use ombre_language::policy::HOTFIX_STAGE;
+use ombre_language::safeguards::Safeguard;
 use schemars::JsonSchema;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -40,6 +42,9 @@ pub(crate) struct Spec {
     pub(crate) bind: Vec<ServiceRef>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) except_rules: Vec<String>,
+    /// The defaults that the releases of its workload get.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    safeguards: Vec<Safeguard>,
     /// The size of its plan, with its compiled regexes and lists.
     #[serde(default)]
     pub(crate) plan_bytes: usize,
@@ -108,6 +113,7 @@ impl Spec {
             bind,
             workload,
             except_rules,
+            safeguards: Vec::new(),
             plan_bytes: 0,
         };
         spec.check_deployments()?;
@@ -159,14 +165,8 @@ impl Spec {
                 }
             }
         }
-        if let (Some(_), Some(Value::Object(rollout))) =
-            (&self.workload, service.get_mut("rollout"))
-        {
-            let serial = match track {
-                Some(Track::Releasing(build)) => build.serial(),
-                _ => 0,
-            };
-            rollout.insert("workload".to_owned(), serial.into());
+        if self.workload.is_some() {
+            workload::describe_builds(&mut service, track);
         }
         let proxy = settings.proxy();
         let cluster = |backend| proxy.cluster(backend, &key.namespace, &settings.cluster_domain);
@@ -187,7 +187,9 @@ impl Spec {
                 versions.insert(member.index.min(versions.len()), member.version(key));
             }
         }
-        service.into()
+        let mut service = service.into();
+        self.add_safeguards(&mut service, track);
+        service
     }
 
     /// Whether it takes no requests by itself, but only those of a front.

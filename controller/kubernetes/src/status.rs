@@ -14,14 +14,13 @@ use crate::objects::{Objects, Release};
 use crate::reconcile::Standing;
 pub(crate) use observed::Outlook;
 pub use observed::{Fault, FaultKind, Inspection, Observed, Phase, Progress, Report, Revision};
-pub(crate) use situation::NOT_ISOLATED;
-use situation::Situation;
+use situation::{FAILED_OVER, Situation};
+pub(crate) use situation::{NOT_ISOLATED, UNAVAILABLE, UNDECIDED};
 
 /// The limit of an Event's note, in bytes.
 const LONGEST_NOTE: usize = 1024;
 /// A condition has room for a verdict and the longest declaration that it may advise.
 const LONGEST_MESSAGE: usize = 16 << 10;
-const FAILED_OVER: &str = "FailedOver";
 
 /// What ombre does with the Release.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -178,6 +177,12 @@ impl Status {
             situation.note_standing_changes(&origin.spec);
         }
         let generation = standing.edition.generation;
+        if observed.awaits_proxies && !self.is_ready_at(generation) {
+            situation.await_proxies();
+        }
+        if let Some(message) = &observed.failover {
+            situation.fail_over(message);
+        }
         let condition = |name: &str, holds: bool, (reason, message): (&str, String)| {
             let status = if holds { "True" } else { "False" };
             let before = self.condition(name).filter(|it| it.status == status);
@@ -203,6 +208,8 @@ impl Status {
             Some(fault) => condition("Routed", false, (fault.kind.into(), fault.message.clone())),
             None => condition("Routed", true, ("Routed", String::new())),
         });
+        let failed_over = observed.failover.clone();
+        let failed_over = failed_over.map(|it| condition(FAILED_OVER, true, (FAILED_OVER, it)));
         let is_promoted = matches!(situation.phase, Phase::Promoted | Phase::Finishing);
         Some(Self {
             observed_generation: generation,
@@ -225,35 +232,15 @@ impl Status {
                 .into_iter()
                 .chain(outlooks)
                 .chain(routed)
+                .chain(failed_over)
                 .collect(),
         })
     }
 
-    /// This status while another version serves the clients of one of its own. It stays ready, because GitOps tools
-    /// would otherwise hold back the commit with the fix.
-    #[must_use]
-    pub fn failed_over(mut self, before: &Self, message: &str, now: &str) -> Self {
-        let message = shortened(message, LONGEST_MESSAGE);
-        for condition in &mut self.conditions {
-            match (condition.r#type.as_str(), condition.reason.as_str()) {
-                ("Ready", "Stable") => {
-                    (condition.reason, condition.message) =
-                        (FAILED_OVER.to_owned(), message.clone());
-                }
-                ("Ready", _) => condition.message += &format!("; {message}"),
-                _ => {}
-            }
-        }
-        let since = before.condition(FAILED_OVER);
-        self.conditions.push(Condition {
-            r#type: FAILED_OVER.to_owned(),
-            status: "True".to_owned(),
-            reason: FAILED_OVER.to_owned(),
-            message,
-            observed_generation: self.observed_generation,
-            last_transition_time: since.map_or(now, |it| &it.last_transition_time).to_owned(),
-        });
-        self
+    /// Whether it says that this generation of the spec is ready.
+    pub fn is_ready_at(&self, generation: i64) -> bool {
+        let ready = self.condition("Ready");
+        self.observed_generation == generation && ready.is_some_and(|it| it.status == "True")
     }
 
     /// How it differs from the status before.

@@ -1,6 +1,7 @@
 //! Follows a stable and a candidate Deployment, and decides whether the policy has a rollout. The release loop decides
 //! its share.
 
+use ombre_release::samples::Sum;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
@@ -11,7 +12,7 @@ use crate::deployment::{Deployment, Rollout};
 #[serde(rename_all = "snake_case")]
 pub enum Track {
     /// The stable Deployment serves all. A candidate with this revision is no new build, also after the stable
-    /// Deployment has moved on.
+    /// Deployment has moved on. For a workload, this is the stable build's ID.
     Settled(Option<String>),
     /// The candidate has a new build, and not all of its pods run it yet.
     Waiting(Build),
@@ -31,6 +32,15 @@ pub struct Build {
     /// The changes that the template of a workload declares.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) changes: Vec<String>,
+    /// For a workload, the ID of the stable build.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) stable: Option<String>,
+    /// The stable pods' recent requests when its first pod started. A pod opens its connections before its first request.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) stable_at_start: Option<Sum>,
+    /// Whether it has the default safeguards. A release that began without them keeps its settings.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) has_safeguards: bool,
 }
 
 /// The Deployments of a Release, if they exist.
@@ -48,6 +58,9 @@ impl Build {
             attempt: format!("{uid:.4}{}", candidate.generation),
             is_urgent: false,
             changes: Vec::new(),
+            stable: None,
+            stable_at_start: None,
+            has_safeguards: false,
         }
     }
 

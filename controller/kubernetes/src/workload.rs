@@ -29,6 +29,7 @@ use std::time::Duration;
 
 use ombre_plan::document::Revision;
 use ombre_plan::share::Share;
+use ombre_release::samples::Sum;
 
 use crate::mesh::MeshObjects;
 use crate::names::Key;
@@ -61,12 +62,23 @@ pub struct Inputs<'a> {
     pub claims: &'a Claims,
     /// By service, under the same policy.
     pub traffic: &'a BTreeMap<String, Traffic>,
+    /// The stable pods of a service, if Envoys report their requests.
+    pub stable: &'a dyn Fn(&str) -> Option<StablePods>,
     /// The revisions of that policy and of its decisions.
     pub published: [Revision; 2],
     /// The oldest ones that a proxy may run.
     pub applied: [Revision; 2],
     /// The time since any fixed start.
     pub now: Duration,
+}
+
+/// How the pods of the user's Deployment serve.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct StablePods {
+    /// Their recent requests, if they have had any.
+    pub recent: Option<Sum>,
+    /// Whether too many of those fail.
+    pub are_failing: bool,
 }
 
 /// What the operator has decided.
@@ -125,6 +137,7 @@ impl Operator {
             claims: inputs.claims,
             traffic: inputs.traffic,
             provisional,
+            stable: inputs.stable,
         };
         let mut known = std::mem::take(&mut self.workloads);
         for key in &survey.deployments() {

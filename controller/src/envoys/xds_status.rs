@@ -76,7 +76,7 @@ impl Envoy {
             applied_since: entry.applied_since,
             // What it cannot read it refuses, and the registry knows that.
             format: Some(FORMAT),
-            filter: Some(entry.node.filter()),
+            filter: Some(entry.node.filter().kind),
             confirmed: entry.has_run_filter,
             first_seen: entry.first_seen,
             last_seen: if gone { entry.last_seen } else { now },

@@ -69,7 +69,6 @@ struct Verified {
 struct StatusInputs {
     release: Arc<Release>,
     observed: Observed,
-    failover: Option<String>,
 }
 
 struct Update {
@@ -79,11 +78,18 @@ struct Update {
     status: Status,
 }
 
+impl Update {
+    fn becomes_ready(&self) -> bool {
+        let generation = self.status.observed_generation;
+        self.status.is_ready_at(generation) && !self.before.is_ready_at(generation)
+    }
+}
+
 impl Reporter {
     pub(crate) async fn run(mut self) {
         let (mut attempts, mut verified, mut has_more) =
             (Attempts::new(), Verified::default(), false);
-        let begun = Instant::now();
+        let (begun, mut is_late) = (Instant::now(), false);
         loop {
             if !std::mem::take(&mut has_more)
                 && let Ok(Err(_)) = timeout(INTERVAL, self.reconciled.changed()).await
@@ -102,11 +108,16 @@ impl Reporter {
                     ..Verified::default()
                 };
             }
-            let lacks_proxies = begun.elapsed() > CONNECTING && self.envoys.live().is_empty();
+            is_late = is_late && self.lacks_policy();
+            let proxies = Observed {
+                lacks_proxies: begun.elapsed() > CONNECTING && self.envoys.live().is_empty(),
+                awaits_proxies: is_late,
+                ..Observed::default()
+            };
             let reports = self.reports.borrow().clone();
-            let updates = updates(
+            let mut updates = updates(
                 &reconciled,
-                (&reports, lacks_proxies),
+                (&reports, &proxies),
                 (&self.releases.snapshot(), &self.failovers()),
                 &attempts,
                 &mut verified,
@@ -115,7 +126,10 @@ impl Reporter {
                 continue;
             }
             has_more = updates.len() == MOST_WRITES;
-            let _ = timeout(PROPAGATION, self.propagation()).await;
+            if timeout(PROPAGATION, self.propagation()).await.is_err() && self.lacks_policy() {
+                is_late = true;
+                updates.retain(|it| !it.becomes_ready());
+            }
             let writes = stream::iter(updates).map(|update| self.write(update));
             attempts.extend(writes.buffer_unordered(AT_ONCE).collect::<Vec<_>>().await);
         }
@@ -149,6 +163,13 @@ impl Reporter {
             }
         }
         failovers
+    }
+
+    /// Whether an Envoy has not confirmed the newest policy. One that served before a restart counts until it is silent.
+    fn lacks_policy(&self) -> bool {
+        let newest = self.publisher.status().active.map(|it| it.revision);
+        let envoys = self.envoys.live();
+        envoys.iter().any(|it| it.applied.policy < newest)
     }
 
     async fn propagation(&self) {
@@ -199,7 +220,7 @@ impl Reporter {
 /// The statuses to write now, those that replace another one first.
 fn updates(
     reconciled: &Reconciled,
-    (reports, lacks_proxies): (&Reports, bool),
+    (reports, proxies): (&Reports, &Observed),
     (snapshot, failovers): (&ReleaseSnapshot, &Failovers),
     attempts: &Attempts,
     verified: &mut Verified,
@@ -239,22 +260,17 @@ fn updates(
                 progress,
                 inspection: inspection.cloned(),
                 workload: report.map(|(_, report)| report.clone()),
-                lacks_proxies,
+                failover: failovers.get(&key.service()).cloned(),
+                ..proxies.clone()
             };
-            let failover = failovers.get(&key.service()).cloned();
             let is_known = known.is_some_and(|known| {
-                Arc::ptr_eq(&known.release, release)
-                    && known.observed == observed
-                    && known.failover == failover
+                Arc::ptr_eq(&known.release, release) && known.observed == observed
             });
             if is_known {
                 return None;
             }
             let before = Status::of(release);
-            let mut status = before.after(key, standing, &objects, &observed, &now)?;
-            if let Some(message) = &failover {
-                status = status.failed_over(&before, message, &now);
-            }
+            let status = before.after(key, standing, &objects, &observed, &now)?;
             let is_due = match (status.change(&before), attempts.get(key)) {
                 (Change::None, _) => {
                     verified.releases.insert(
@@ -262,7 +278,6 @@ fn updates(
                         StatusInputs {
                             release: Arc::clone(release),
                             observed,
-                            failover,
                         },
                     );
                     false

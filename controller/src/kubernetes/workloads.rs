@@ -180,6 +180,7 @@ impl Workloads {
             objects: &objects,
             claims: &term.claims,
             traffic: &term.traffic,
+            stable: &|service| self.releases.stable_pods(service),
             published,
             applied,
             now,
@@ -238,6 +239,7 @@ impl Workloads {
                 _ if !view.state.record.stalled => {
                     fixes.get(&view.service).map(|_| Provisional::Fix)?
                 }
+                _ if view.state.record.is_home_held => Provisional::Held,
                 _ if lacks_evidence(view) => Provisional::NoEvidence,
                 _ => Provisional::Undecided,
             };

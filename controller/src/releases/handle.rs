@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use ombre_kubernetes::workload::StablePods;
 use ombre_language::policy::SyncTarget;
 use ombre_release::builds::{Signals, StableTrial};
 use ombre_release::duration::{Millis, Moment};
@@ -146,6 +147,16 @@ impl Handle {
             .read()
             .at(self.now())
             .filter(|_| !self.snapshot().services.is_empty())
+    }
+
+    /// How the stable version of a service serves. `None` if it is not monitored.
+    pub(crate) fn stable_pods(&self, service: &str) -> Option<StablePods> {
+        let monitors = self.monitors.read();
+        let stable = monitors.stable(service)?;
+        Some(StablePods {
+            recent: stable.present(self.now()),
+            are_failing: stable.health().failing().is_some(),
+        })
     }
 
     /// The time of the loop.

@@ -8,6 +8,8 @@ use ombre_plan::filter_kind::{FilterKind, UnknownFilterKind};
 
 /// The key in `node.metadata` by which an Envoy asks for a kind of filter. Without it, it gets wasm.
 pub const FILTER_KEY: &str = "ombre.filter";
+/// The key by which it names its own copy of `ombre.wasm`.
+const WASM_KEY: &str = "ombre.wasm";
 
 const LONGEST_NAME: usize = 256;
 const MOST_METADATA: usize = 64;
@@ -18,7 +20,16 @@ pub struct Node {
     id: String,
     cluster: String,
     metadata: BTreeMap<String, String>,
-    filter: FilterKind,
+    filter: NodeFilter,
+}
+
+/// The filter that an Envoy asks for.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct NodeFilter {
+    /// Wasm or the module.
+    pub kind: FilterKind,
+    /// The path of its own `ombre.wasm`. Envoy keeps each update while a stream uses it, so updates should not carry the code.
+    pub wasm: Option<String>,
 }
 
 /// Why a node is not served.
@@ -55,7 +66,11 @@ impl Node {
         let metadata = metadata.into_iter();
         let metadata = metadata.filter(|(name, text)| fits(name) && fits(text));
         let mut metadata: BTreeMap<String, String> = metadata.collect();
-        let filter = metadata.get(FILTER_KEY).map(|word| word.parse());
+        let kind = metadata.get(FILTER_KEY).map(|word| word.parse());
+        let filter = NodeFilter {
+            kind: kind.transpose()?.unwrap_or_default(),
+            wasm: metadata.get(WASM_KEY).cloned(),
+        };
         while metadata.len() > MOST_METADATA {
             metadata.pop_last();
         }
@@ -63,7 +78,7 @@ impl Node {
             id: fit("id", id)?,
             cluster: fit("cluster", cluster)?,
             metadata,
-            filter: filter.transpose()?.unwrap_or_default(),
+            filter,
         })
     }
 
@@ -92,8 +107,8 @@ impl Node {
     }
 
     /// The filter that it asks for.
-    pub const fn filter(&self) -> FilterKind {
-        self.filter
+    pub const fn filter(&self) -> &NodeFilter {
+        &self.filter
     }
 
     /// The strings in `node.metadata`.
@@ -146,7 +161,7 @@ mod tests {
             (Some("native"), Err(UnknownFilterKind.into())),
         ] {
             let metadata = word.map(|word| (FILTER_KEY.to_owned(), word.to_owned()));
-            let filter = Node::new("e1", "", metadata).map(|node| node.filter());
+            let filter = Node::new("e1", "", metadata).map(|node| node.filter().kind);
             assert_eq!(filter, expected, "{word:?}");
         }
     }

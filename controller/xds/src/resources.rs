@@ -1,6 +1,7 @@
 //! Translates a policy to Envoy's resources. A pure function: the same policy gives the same bytes, because
 //! versions are hashes of them.
 
+mod access_log;
 mod cluster;
 mod drain;
 mod endpoint;
@@ -20,10 +21,9 @@ use std::net::SocketAddr;
 
 use envoy_types::pb::envoy::config::route::v3::RouteConfiguration;
 use ombre_language::policy::{Hosts, Policy};
-use ombre_plan::filter_kind::FilterKind;
 use prost::Message;
 
-use crate::node::Node;
+use crate::node::{Node, NodeFilter};
 use crate::snapshot::{Resource, Revisions, Snapshot, Type};
 
 /// Where an Envoy gets ombre.wasm.
@@ -58,7 +58,7 @@ pub struct NodeGroup {
     /// Their names, in the order of the policy.
     pub listeners: Vec<String>,
     /// Their filter.
-    pub filter: FilterKind,
+    pub filter: NodeFilter,
 }
 
 impl NodeGroup {
@@ -69,7 +69,7 @@ impl NodeGroup {
         let listeners = listeners.filter(|listener| listener.nodes.cover(node.cluster(), text));
         Self {
             listeners: listeners.map(|listener| listener.name.clone()).collect(),
-            filter: node.filter(),
+            filter: node.filter().clone(),
         }
     }
 }
@@ -80,7 +80,7 @@ pub fn of(
     extension: &Extension<impl Clone + Into<FilterCode>>,
     group: &NodeGroup,
 ) -> Snapshot {
-    let mut snapshot = filter(extension, group.filter);
+    let mut snapshot = filter(extension, &group.filter);
     for cluster in policy.clusters() {
         let message = cluster::message(cluster);
         insert(&mut snapshot, Type::Cluster, &cluster.name, &message);
@@ -94,12 +94,12 @@ pub fn of(
             insert(&mut snapshot, Type::Cluster, &message.name, &message);
         }
     }
-    let (cohorts, critical) = (policy.cohorts(), policy.route_statistics());
+    let services = route::Services::of(policy);
     let listeners = policy.listeners().iter();
     for listener in listeners.filter(|one| group.listeners.contains(&one.name)) {
-        let message = listener::message(listener, group.filter);
+        let message = listener::message(listener, group.filter.kind);
         insert(&mut snapshot, Type::Listener, &listener.name, &message);
-        let message = route::message(listener, &cohorts, &critical, policy.has_shadows());
+        let message = route::message(listener, &services);
         insert(&mut snapshot, Type::Route, &listener.name, &message);
     }
     snapshot
@@ -154,13 +154,11 @@ pub fn draining(snapshot: &Snapshot) -> Snapshot {
 }
 
 /// Only the filter, for Envoys that cannot have the rest yet.
-pub fn filter(extension: &Extension<impl Clone + Into<FilterCode>>, kind: FilterKind) -> Snapshot {
+pub fn filter(extension: &Extension<impl Clone + Into<FilterCode>>, own: &NodeFilter) -> Snapshot {
     let mut snapshot = Snapshot::new(extension.revisions);
-    let message = extension::message(
-        extension.wasm.clone().into(),
-        &extension.configuration,
-        kind,
-    );
+    let code = own.wasm.clone().map(FilterCode::File);
+    let code = code.unwrap_or_else(|| extension.wasm.clone().into());
+    let message = extension::message(code, &extension.configuration, own.kind);
     insert(&mut snapshot, Type::Extension, extension::NAME, &message);
     snapshot
 }

@@ -14,7 +14,6 @@ use std::time::{Duration, Instant};
 use envoy_types::pb::envoy::service as pb;
 use ombre_listen::{BoundListener, Peer};
 use ombre_plan::document::Revision;
-use ombre_plan::filter_kind::FilterKind;
 use tokio::sync::{Semaphore, watch};
 use tonic::Status;
 use tonic::service::Routes;
@@ -23,7 +22,7 @@ use tonic::transport::Server as Grpc;
 pub use connection::Client;
 
 use crate::archive::Archive;
-use crate::node::Node;
+use crate::node::{Node, NodeFilter};
 use crate::registry::Registry;
 use crate::snapshot::{Resource, Snapshot, Type};
 
@@ -35,7 +34,7 @@ pub trait Catalog: Send + Sync + 'static {
     /// The filter of an older policy with the current decisions, for Envoys that wait for clusters of the
     /// newer policy. `None` if nothing was decided since that policy was replaced, or if it is not
     /// remembered.
-    fn interim_filter(&self, _kind: FilterKind, _policy: Revision) -> Option<Arc<Snapshot>> {
+    fn interim_filter(&self, _: &NodeFilter, _policy: Revision) -> Option<Arc<Snapshot>> {
         None
     }
 
@@ -50,13 +49,13 @@ pub trait Catalog: Send + Sync + 'static {
     }
 
     /// The filter for an Envoy that starts while the server is in doubt. `None` if that of the snapshot will do.
-    fn provisional_filter(&self, _kind: FilterKind) -> Option<Arc<Snapshot>> {
+    fn provisional_filter(&self, _: &NodeFilter) -> Option<Arc<Snapshot>> {
         None
     }
 
     /// The filter for an Envoy that refuses that of its snapshot, because its `ombre.wasm` is of another release. `None`
     /// if there is none.
-    fn substitute_filter(&self, _kind: FilterKind) -> Option<Arc<Snapshot>> {
+    fn substitute_filter(&self, _: &NodeFilter) -> Option<Arc<Snapshot>> {
         None
     }
 }

@@ -47,6 +47,8 @@ envoyToken:
 # The access file, to which the chart adds the principal `envoy`. Kubernetes tokens need no entry.
 access:
   principals: []
+  # The endpoints that need no token. Add `metrics` if every pod may read the names of all services and experiments.
+  public: [readyz]
 
 # Policy files beside the Releases, by file name.
 policies: {}
@@ -72,6 +74,10 @@ postgresql:
 serviceMonitor:
   enabled: false
   labels: {}
+  # Prometheus's token, as in `envoyToken`. The chart adds it to the access file as the viewer `prometheus`.
+  token:
+    existingSecret: ""
+    hash: ""
 
 # More for `ombre serve`.
 extraArgs: []
@@ -103,12 +109,13 @@ gateway:
   # What Envoy connects to for a Release: `pods`, or `services` to leave the balancing to kube-proxy or a sidecar.
   # The default is `pods`, unless the gateway's pods or namespace are labeled for Istio's sidecar or ambient mode.
   balance: ""
-  # More fields of the policy's listener, such as `timeout`, or `tls` with files of `extraVolumes`.
+  # More fields of the policy's listener, such as `trusted_proxies`, `access_log`, `timeout`, or `tls` with files of
+  # `extraVolumes`. Behind a ClusterIP Service and without `tls`, `behind_proxy` defaults to true.
   listener: {}
   replicas: 2
   image:
     repository: envoyproxy/envoy
-    tag: v1.40.0
+    tag: v1.40.2
     pullPolicy: IfNotPresent
   # Envoy's worker threads. Each has a VM of the filter.
   concurrency: 2

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 
+use ombre_language::policy::SIGNATURE_ALGORITHMS;
 use ombre_language::policy::{OWN_CLUSTER, SubjectName};
 use ombre_plan::filter_kind::FilterKind;
 use serde_json::json;
@@ -298,6 +299,7 @@ fn tls_socket(tls: Tls<'_>, host: &str) -> String {
         Ok(_) => String::new(),
         Err(_) => format!("          sni: {}\n", Quoted(host)),
     };
+    let signatures = SIGNATURE_ALGORITHMS.join(", ");
     let identity = tls.cert.zip(tls.key);
     let identity = identity.map_or(String::new(), |(cert, key)| {
         let (cert, key) = (Quoted(cert), Quoted(key));
@@ -312,7 +314,7 @@ fn tls_socket(tls: Tls<'_>, host: &str) -> String {
           "@type": type.googleapis.com/envoy.extensions.transport_sockets.tls.v3.UpstreamTlsContext
 {sni}          common_tls_context:
             alpn_protocols: [h2]
-            tls_params: {{ ecdh_curves: [P-256, P-384] }}
+            tls_params: {{ ecdh_curves: [P-256, P-384], signature_algorithms: [{signatures}] }}
 {identity}            validation_context:
               trusted_ca: {{ filename: {ca} }}
               match_typed_subject_alt_names: [{{ san_type: {kind}, matcher: {{ exact: {name} }} }}]

@@ -7,6 +7,7 @@ use ombre_language::load::load_text;
 use ombre_language::policy::{Policy, SlotTables};
 use ombre_language::problem::{Problem, Problems};
 use ombre_language::raw::Hint;
+use ombre_language::safeguards::Safeguard;
 use ombre_plan::active::ActivePlan;
 use ombre_plan::decisions::DecisionTable;
 use ombre_plan::document::Revision;
@@ -78,18 +79,19 @@ impl Home<'_> {
     /// The lines of its service. `version` is the default one.
     pub(crate) fn slots(&self, version: &str) -> String {
         let home = plain(version);
+        let [pin_pages, rescue, local_breaker] = Safeguard::ALL;
         let degrade = match self.obstacle {
-            None => {
-                "# A build must keep the fields of its JSON, and the stable build answers the reads that it fails.\n    degrade: { json: true, rescue: {} }"
-            }
-            Some(_) => "degrade: { json: true }",
+            None => format!(
+                "# A build must keep the fields of its JSON, and the stable build answers the reads that it fails.\n    degrade: {{ json: true, {rescue} }}"
+            ),
+            Some(_) => "degrade: { json: true }".to_owned(),
         };
         format!(
             "    # `ombre release` gives a build 10% of the users, and normally a verdict within five minutes.
-    rollout: {{ slots: [{home}, canary], home: {home}, weight: 10, within: 5m, pin_pages: true, on_no_traffic: withdraw }}
+    rollout: {{ slots: [{home}, canary], home: {home}, weight: 10, within: 5m, {pin_pages}, on_no_traffic: withdraw }}
     {degrade}
     # Each Envoy skips a canary that is down, even without the controller.
-    local_breaker: true
+    {local_breaker}
 "
         )
     }

@@ -16,6 +16,7 @@ pub mod policy;
 pub mod problem;
 pub mod raw;
 mod report;
+pub mod safeguards;
 pub mod schema;
 pub mod similar;
 pub mod slots;

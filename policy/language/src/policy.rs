@@ -65,7 +65,7 @@ pub use audience::DEFAULT_PAYLOAD;
 pub use chain::ChainMember;
 pub use cluster::{
     CircuitBreakers, Cluster, Endpoint, Health, HealthCheck, Hosts, OWN_CLUSTER, OutlierDetection,
-    Probe, SubjectName, UpstreamTls,
+    Probe, SIGNATURE_ALGORITHMS, SubjectName, UpstreamTls,
 };
 pub use cohorts::CohortLabel;
 pub use critical::RouteStatistic;
@@ -73,11 +73,12 @@ pub(crate) use experiment::Layer;
 pub use goal::{Evaluation, Goal, GoalTrigger};
 pub use health::HealthRecords;
 pub use imported::ImportedRollouts;
-pub use listener::{DownstreamTls, Listener, Nodes};
+pub use listener::{AccessLog, DownstreamTls, Listener, Nodes, Peers};
 pub use names::{AddressError, host_and_port, is_name, socket_address};
 pub use needs::EnvoyNeeds;
 pub use protocol::{GoalLimits, PlannedEnd, Protocol};
 pub use rollout::HOTFIX_STAGE;
+pub use route::RouteTimeout;
 pub(crate) use route::{Host, Route};
 pub(crate) use service::Service;
 pub use sync_log::SyncTarget;
@@ -143,6 +144,12 @@ pub struct SlotTables {
 }
 
 impl Policy {
+    /// Those of all routes that have their own.
+    pub fn route_timeouts(&self) -> Vec<&RouteTimeout> {
+        let routes = self.services.iter().flat_map(|it| &it.routes);
+        routes.filter_map(|it| it.timeout.as_ref()).collect()
+    }
+
     /// What its files say otherwise than their authors probably expect. Unlike a warning, a note fails no check.
     pub fn notes(&self) -> &[Problem] {
         &self.notes

@@ -33,6 +33,7 @@ mod vocabulary;
 use std::collections::BTreeMap;
 
 use ombre_plan::vocabulary::{Caching, NewMajor, OnUnknown, SentHeaders};
+use ombre_release::duration::Millis;
 use schemars::JsonSchema;
 use serde::Deserialize;
 
@@ -55,7 +56,7 @@ pub use goal::{Better, GoalValue, OnHarm, RawGoal};
 pub use guardrail::RawGuardrail;
 pub(crate) use json_mode::JsonMode;
 pub(crate) use life_cycle::{ParsedDeprecation, ParsedMigration};
-pub use listener::{DownstreamTls, Nodes, RawListener};
+pub use listener::{AccessLog, DownstreamTls, Nodes, RawListener};
 pub use mint::{MintFor, RawMint, RawSecure, SameSite};
 pub use parsed::{ParsedPolicy, ParsedService};
 pub use percent::Percent;
@@ -230,6 +231,8 @@ pub(crate) struct WrittenRoute {
     /// Whether the candidate is also judged by the requests of this route alone. Default: `false`.
     #[serde(default)]
     pub(crate) critical: bool,
+    /// The longest time for an answer, on listeners that ombre serves over xDS; `0s` for no limit. Default: the listener's.
+    pub(crate) timeout: Option<Millis>,
 }
 
 /// Which requests may change data.

@@ -43,7 +43,10 @@ async fn chart_passes_lint_and_has_this_version() -> Result<()> {
 #[tokio::test]
 async fn values_shape_the_objects() -> Result<()> {
     let istio = format!("{TLS},proxy=istio,tls.insecureDelivery=true");
-    let monitored = format!("{TLS},serviceMonitor.enabled=true");
+    let public = "serviceMonitor.enabled=true,access.public={metrics,readyz}";
+    let (_, hash) = BASE.rsplit_once('=').context("no hash")?;
+    let token = format!("serviceMonitor.token.existingSecret=own,serviceMonitor.token.hash={hash}");
+    let monitored = format!("{TLS},serviceMonitor.enabled=true,{token}");
     let (claim, none) = ("PersistentVolumeClaim/ombre", Value::Null);
     let mesh_ports = json!([
         { "name": "https-api", "port": 8600, "targetPort": "api" },
@@ -64,7 +67,8 @@ async fn values_shape_the_objects() -> Result<()> {
         (&istio, "Service/ombre", "/spec/ports", mesh_ports),
         (&monitored, "ServiceMonitor/ombre", "/spec/endpoints/0/port", json!("https-api")),
         (&monitored, "ServiceMonitor/ombre", "/spec/endpoints/0/honorLabels", json!(true)),
-        ("serviceMonitor.enabled=true", "ServiceMonitor/ombre", "/spec/endpoints/0/honorLabels", json!(true)),
+        (&monitored, "ServiceMonitor/ombre", "/spec/endpoints/0/authorization/credentials/name", json!("own")),
+        (public, "ServiceMonitor/ombre", "/spec/endpoints/0", json!({ "port": "http-api", "path": "/metrics", "honorLabels": true })),
         (&monitored, "ServiceMonitor/ombre", "/spec/endpoints/0/tlsConfig/serverName", json!("ombre.default.svc")),
         (GATEWAY, "Service/ombre-gateway", "/spec/selector/app.kubernetes.io~1component", json!("gateway")),
     ];
@@ -97,6 +101,25 @@ async fn gateway_with_a_sidecar_keeps_its_services() -> Result<()> {
 }
 
 #[tokio::test]
+async fn only_an_internal_gateway_keeps_the_forwarded_scheme() -> Result<()> {
+    for (values, keeps) in [
+        ("gateway.service.type=ClusterIP", true),
+        ("gateway.service.type=LoadBalancer", false),
+        (
+            "gateway.listener.tls.cert=a,gateway.listener.tls.key=b",
+            false,
+        ),
+        ("gateway.listener.behind_proxy=false", false),
+    ] {
+        let objects = render(&format!("{GATEWAY},{values}")).await?;
+        let policies = find(&objects, "ConfigMap/ombre-policies").context("no ConfigMap")?;
+        let policy = policies["data"]["gateway.yaml"].to_string();
+        assert_eq!(policy.contains("behind_proxy: true"), keeps, "{values}");
+    }
+    Ok(())
+}
+
+#[tokio::test]
 async fn only_settings_restart_the_controller() -> Result<()> {
     let template = async |values| {
         let objects = render(values).await?;
@@ -123,7 +146,7 @@ async fn refused_values_name_the_fix() -> Result<()> {
         ("envoyToken.hash=,envoyToken.existingSecret=", "each rendering would make a new token"),
         ("envoyToken.hash=ombre_123", "/envoyToken/hash"),
         ("access.principals[0].name=envoy", "choose another name in access.principals"),
-        ("serviceMonitor.enabled=true,access.public={readyz}", "add `metrics` to access.public"),
+        ("serviceMonitor.enabled=true", "set serviceMonitor.token.existingSecret"),
         ("gateway.enabled=true", "set gateway.defaultCluster.dns"),
         (&format!("{GATEWAY},proxy=envoy-gateway"), "set proxy=gateway"),
         (&format!(r"{GATEWAY},policies.gateway\.yaml=a"), "choose another name in policies"),

@@ -5,6 +5,7 @@ use tokio::sync::watch::Sender;
 use super::mirror::{Item, Subscription};
 use super::object::Object;
 use crate::awaited::RELEASE;
+use crate::command::ANNOTATION;
 use crate::deployment::Deployment;
 use crate::mesh::Kind;
 use crate::names::Key;
@@ -38,6 +39,7 @@ fn has_release(objects: &Objects, namespace: &str) -> bool {
 
 fn release(object: &Object) -> Release {
     let metadata = &object.metadata;
+    let annotations = metadata.annotations.as_ref();
     Release {
         edition: Edition {
             uid: metadata.uid.clone().unwrap_or_default(),
@@ -46,6 +48,7 @@ fn release(object: &Object) -> Release {
         resource_version: metadata.resource_version.clone().unwrap_or_default(),
         spec: object.spec().to_owned(),
         status: object.status().to_owned(),
+        command: annotations.and_then(|it| it.get(ANNOTATION).cloned()),
     }
 }
 

@@ -9,6 +9,7 @@ use serde_json::{Map, Value, json};
 
 use crate::json::set;
 use crate::names::{CANDIDATE_SUFFIX, ServiceRef, candidate_name, is_label};
+use crate::track::Track;
 
 /// Releases each new pod template of one Deployment. ombre runs the candidate. The versions are `stable` and `candidate`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -127,6 +128,26 @@ impl Workload {
             ))
         } else {
             Ok(())
+        }
+    }
+}
+
+/// Tells the policy which builds the service of a workload runs.
+pub(super) fn describe_builds(service: &mut Map<String, Value>, track: Option<&Track>) {
+    let (stable, candidate) = match track {
+        Some(Track::Releasing(build)) => (build.stable.as_ref(), Some(build)),
+        Some(Track::Settled(stable)) => (stable.as_ref(), None),
+        Some(Track::Waiting(_)) | None => (None, None),
+    };
+    let first = service.get_mut("versions").and_then(|it| it.get_mut(0));
+    if let Some((version, id)) = first.zip(stable) {
+        set(version, "", "build_id", json!(id));
+    }
+    if let Some(rollout) = service.get_mut("rollout") {
+        let serial = candidate.map_or(0, |it| it.serial());
+        set(rollout, "", "workload", serial.into());
+        if let Some(before) = candidate.and_then(|it| it.stable_at_start) {
+            set(rollout, "", "stable_at_start", json!(before));
         }
     }
 }

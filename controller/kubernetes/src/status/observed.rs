@@ -18,6 +18,10 @@ pub struct Observed {
     pub workload: Option<Report>,
     /// Whether no proxy at all is connected.
     pub lacks_proxies: bool,
+    /// Whether a proxy is late with the newest policy.
+    pub awaits_proxies: bool,
+    /// What to say while another version serves the clients of one of its own.
+    pub failover: Option<String>,
 }
 
 /// What a workload does.

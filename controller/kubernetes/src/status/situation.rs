@@ -14,9 +14,13 @@ use crate::track::{Pair, Track};
 
 const NEEDS_ATTENTION: &str = "NeedsAttention";
 pub(crate) const NOT_ISOLATED: &str = "NotIsolated";
+pub(crate) const UNAVAILABLE: &str = "Unavailable";
+pub(crate) const UNDECIDED: &str = "Undecided";
+pub(super) const FAILED_OVER: &str = "FailedOver";
 const NO_ENDPOINTS: &str = "NoEndpoints";
 /// The reasons whose Events are warnings, although the Release is not stalled.
-pub(super) const WARNINGS: [&str; 6] = [
+pub(super) const WARNINGS: [&str; 7] = [
+    UNDECIDED,
     NOT_ISOLATED,
     NEEDS_ATTENTION,
     NO_ENDPOINTS,
@@ -130,6 +134,27 @@ impl Situation {
             self.say(self.outlook, FaultKind::NoProxy.into(), message.to_owned());
         } else {
             self.message += &format!("; {message}");
+        }
+    }
+
+    /// The Release is ready also without pods, because GitOps tools would otherwise hold back the commit with the fix.
+    pub(super) fn fail_over(&mut self, failover: &str) {
+        let (reason, message) = (
+            self.reason.as_str(),
+            format!("{}; {failover}", self.message),
+        );
+        match reason {
+            "Stable" => self.say(self.outlook, FAILED_OVER, failover.to_owned()),
+            UNAVAILABLE => self.say(Outlook::Ready, FAILED_OVER, message),
+            _ => self.message = message,
+        }
+    }
+
+    /// A pipeline may send requests as soon as the Release is ready.
+    pub(super) fn await_proxies(&mut self) {
+        if self.outlook == Outlook::Ready {
+            let message = "a proxy does not have this Release's routes yet: see `ombre envoys`";
+            self.say(Outlook::Reconciling, "Propagating", message.to_owned());
         }
     }
 

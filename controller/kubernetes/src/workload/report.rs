@@ -8,12 +8,11 @@ use crate::names::candidate_name;
 use crate::record::{Failure, Stage, Template};
 use crate::selector::Selector;
 use crate::status::Outlook::{self, Ready, Reconciling, Stalled};
-use crate::status::{Phase, Report, Revision};
+use crate::status::{Phase, Report, Revision, UNAVAILABLE, UNDECIDED};
 
 const DESELECTED: &str = "the Service no longer selects the stable pods: revert its selector, or run `kubectl rollout resume`";
 
 const UNREACHED: &str = "no request has reached the candidate, or one in its group, by the deadline: the release continues when traffic arrives, or with `rollout.on_no_traffic: promote`";
-const UNDECIDED: &str = "Undecided";
 
 /// A workload that ombre does not run yet.
 pub(super) fn unmanaged(
@@ -145,6 +144,14 @@ fn state<'v>(
                     UNDECIDED,
                     "evidence is missing, or both versions fail: see `ombre status`, or commit a fix".to_owned(),
                 ),
+                Provisional::Held => (
+                    Phase::Progressing,
+                    Reconciling,
+                    UNDECIDED,
+                    format!(
+                        "the pods of `{name}` began to fail with this release, so they are not replaced: if the candidate is the cause, as by taking all connections to a database, roll it back or commit a fix, and otherwise promote it"
+                    ),
+                ),
                 Provisional::Promotion | Provisional::FailBack(_) | Provisional::Fix => return None,
             },
         },
@@ -159,7 +166,13 @@ fn state<'v>(
         Stage::Releasing(_) if view.is_needed() => waiting(&format!(
             "the pods of `{name}` fail requests, so the last candidate keeps its users until its verdict"
         )),
-        _ if view.is_approved() && is_rolling(view) => {
+        _ if view.is_approved() && is_down(view) => (
+            Phase::Stable,
+            Reconciling,
+            UNAVAILABLE,
+            format!("0 of {} pods of `{name}` are ready", view.stable.replicas()),
+        ),
+        _ if view.is_approved() && (has_old_pods(view) || lacks_pods(view)) => {
             rolling(format!("the Deployment `{name}` is rolling out"))
         }
         _ if view.is_approved() && view.is_routed => (
@@ -195,10 +208,17 @@ fn state<'v>(
 }
 
 /// The ReplicaSets tell before the Deployment's status has caught up with its template.
-fn is_rolling(view: &View<'_>) -> bool {
-    view.stable.has_old_pods()
-        || view.sets.other_than(&view.template.revision).is_some()
-        || view.stable.available() < view.stable.replicas().min(1)
+fn has_old_pods(view: &View<'_>) -> bool {
+    view.stable.has_old_pods() || view.sets.other_than(&view.template.revision).is_some()
+}
+
+fn lacks_pods(view: &View<'_>) -> bool {
+    view.stable.available() < view.stable.replicas().min(1)
+}
+
+/// Whether the Deployment has no ready pod, and no rollout that could explain it.
+fn is_down(view: &View<'_>) -> bool {
+    lacks_pods(view) && !(has_old_pods(view) || view.is_routed || view.stable.is_stuck())
 }
 
 fn misses_stable(view: &View<'_>) -> bool {

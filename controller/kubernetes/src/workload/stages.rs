@@ -138,6 +138,12 @@ fn attempt(view: &View<'_>) -> Build {
         ),
         is_urgent: false,
         changes: view.changes().unwrap_or_default(),
+        stable: None,
+        stable_at_start: match view.record.stage.canary() {
+            Some(restarted) => restarted.build.stable_at_start,
+            None => view.stable_pods.recent,
+        },
+        has_safeguards: true,
     }
 }
 
@@ -244,7 +250,7 @@ fn releasing(view: &View<'_>, canary: &Canary) -> Option<Transition> {
 /// happen, so an urgent commit ends it too.
 fn outdated(view: &View<'_>, canary: &Canary) -> Option<Transition> {
     let is_expendable = match view.provisional {
-        Some(Provisional::Undecided) => true,
+        Some(Provisional::Undecided | Provisional::Held) => true,
         // It may be the only build that works.
         Some(Provisional::NoEvidence) => view.record.is_urgent(&view.template.revision),
         _ => false,

@@ -12,7 +12,7 @@ use super::resources::{
     DEPLOYMENT, HPA, POD, Resources, SERVICE, annotation, candidate_of, trouble,
 };
 use super::view::{Provisional, Traffic, View};
-use super::{remains, report, steps};
+use super::{StablePods, remains, report, steps};
 use crate::deployment::{Pods, revision};
 use crate::document::Origin;
 use crate::json::labels;
@@ -52,6 +52,7 @@ pub(super) struct Survey<'a> {
     pub(super) claims: &'a Claims,
     pub(super) traffic: &'a BTreeMap<String, Traffic>,
     pub(super) provisional: &'a BTreeMap<String, Provisional>,
+    pub(super) stable: &'a dyn Fn(&str) -> Option<StablePods>,
 }
 
 impl Claims {
@@ -286,6 +287,7 @@ impl<'a> Survey<'a> {
                 covered,
             ),
             provisional: self.provisional.get(&service),
+            stable_pods: (self.stable)(&service).unwrap_or_default(),
             pods: Template::new(candidate.template()),
             stable_trouble: trouble(stable, sets.unready_pods(self.resources)),
             sets,

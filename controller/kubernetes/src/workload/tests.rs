@@ -2,6 +2,7 @@ mod candidates;
 mod cluster;
 mod declarations;
 mod going_back;
+mod protections;
 mod released;
 mod simulation;
 
@@ -107,7 +108,8 @@ fn missing_pods_are_no_success() {
     run.until("Stable Stable");
     run.apply(Event::KillPods(STABLE));
     run.rounds_without(Event::Kubernetes, 1);
-    assert!(run.state().starts_with("Finishing"), "{}", run.state());
+    let unavailable = "Stable Unavailable: 0 of 4 pods of `checkout` are ready";
+    assert_eq!(run.state(), unavailable);
 }
 
 #[test]

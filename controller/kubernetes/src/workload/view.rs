@@ -5,6 +5,7 @@ use std::time::Duration;
 use ombre_plan::share::Share;
 use serde_json::Value;
 
+use super::StablePods;
 use super::isolation::Isolation;
 use super::placement;
 use super::replica_sets::ReplicaSets;
@@ -58,6 +59,8 @@ pub enum Provisional {
     NoEvidence,
     /// Both versions fail, or the release has waited too long for another reason.
     Undecided,
+    /// The stable pods began to fail with this release, so it does not replace them.
+    Held,
     /// The candidate serves better than the stable pods, although those may be ready.
     Fix,
 }
@@ -86,6 +89,7 @@ pub(super) struct View<'a> {
     /// Of the record's build.
     pub(super) traffic: Option<&'a Traffic>,
     pub(super) provisional: Option<&'a Provisional>,
+    pub(super) stable_pods: StablePods,
     pub(super) isolation: Isolation<'a>,
     pub(super) endpoints: u64,
     pub(super) trouble: Option<Failure>,
@@ -288,7 +292,9 @@ impl View<'_> {
     }
 
     pub(super) fn drain(&self) -> Duration {
-        if self.has_waiting_hotfix() {
+        // The pods of a failed build may be what the stable ones suffer from.
+        let may_harm = self.stable_pods.are_failing && self.failure().is_some();
+        if may_harm || self.has_waiting_hotfix() {
             return Duration::ZERO;
         }
         self.spec

@@ -5,9 +5,8 @@ use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::sync::{Arc, OnceLock};
 
 use ombre_plan::document::{Revision, join};
-use ombre_plan::filter_kind::FilterKind;
 use ombre_plan::plan::Plan;
-use ombre_xds::node::Node;
+use ombre_xds::node::{Node, NodeFilter};
 use ombre_xds::resources::{self, Extension, FilterCode, NodeGroup};
 use ombre_xds::server::Catalog;
 use ombre_xds::snapshot::{Revisions, Snapshot};
@@ -44,13 +43,13 @@ struct Offer {
     /// The policies that were offered before, each with the last decisions that were offered with it.
     replaced: VecDeque<ActivePolicy>,
     /// The filters of replaced policies, with the decisions of this moment.
-    interim: Mutex<BTreeMap<(FilterKind, Revision), Arc<Snapshot>>>,
+    interim: Mutex<BTreeMap<(NodeFilter, Revision), Arc<Snapshot>>>,
     /// For filters of another release.
     earlier: Option<EarlierDocuments>,
     /// Made when the first Envoy needs it.
-    substitute: Mutex<BTreeMap<FilterKind, Arc<Snapshot>>>,
+    substitute: Mutex<BTreeMap<NodeFilter, Arc<Snapshot>>>,
     /// Made when the first Envoy needs it.
-    provisional: Mutex<BTreeMap<FilterKind, Option<Arc<Snapshot>>>>,
+    provisional: Mutex<BTreeMap<NodeFilter, Option<Arc<Snapshot>>>>,
 }
 
 impl Offer {
@@ -121,11 +120,11 @@ impl Offer {
     }
 
     /// The filter of a replaced policy with the decisions of this moment.
-    fn with_new_decisions(&self, kind: FilterKind, replaced: &ActivePolicy) -> Snapshot {
+    fn with_new_decisions(&self, own: &NodeFilter, replaced: &ActivePolicy) -> Snapshot {
         let compiled = &replaced.compiled;
         let table = compiled.decide(&self.deciders_for(replaced), wall()).table;
         let pair = SealedPair::new(&compiled.plan, &table, replaced.revision, self.decided);
-        resources::filter(&self.extension_with(&pair.policy, &pair.decisions), kind)
+        resources::filter(&self.extension_with(&pair.policy, &pair.decisions), own)
     }
 
     /// Where another candidate is released now, the earlier one keeps its last decision: a candidate that has
@@ -174,28 +173,29 @@ impl Catalog for Offer {
         !self.publisher.knows_less() && self.publisher.status().active.is_some_and(is_current)
     }
 
-    fn interim_filter(&self, kind: FilterKind, policy: Revision) -> Option<Arc<Snapshot>> {
+    fn interim_filter(&self, own: &NodeFilter, policy: Revision) -> Option<Arc<Snapshot>> {
         let mut made = self.interim.lock();
-        if let Some(filter) = made.get(&(kind, policy)) {
+        if let Some(filter) = made.get(&(own.clone(), policy)) {
             return Some(Arc::clone(filter));
         }
         let mut replaced = self.replaced.iter();
         let filter = match replaced.find(|replaced| replaced.revision == policy) {
             // Only clusters or listeners have changed.
-            None if policy == self.now.revision => resources::filter(self.extension(), kind),
+            None if policy == self.now.revision => resources::filter(self.extension(), own),
             Some(replaced) if self.decided > replaced.decisions_revision => {
-                self.with_new_decisions(kind, replaced)
+                self.with_new_decisions(own, replaced)
             }
             _ => return None,
         };
         Some(Arc::clone(
-            made.entry((kind, policy)).or_insert(Arc::new(filter)),
+            made.entry((own.clone(), policy))
+                .or_insert(Arc::new(filter)),
         ))
     }
 
-    fn provisional_filter(&self, kind: FilterKind) -> Option<Arc<Snapshot>> {
+    fn provisional_filter(&self, own: &NodeFilter) -> Option<Arc<Snapshot>> {
         let mut made = self.provisional.lock();
-        let filter = made.entry(kind).or_insert_with(|| {
+        let filter = made.entry(own.clone()).or_insert_with(|| {
             let ActivePolicy {
                 compiled, decided, ..
             } = &self.now;
@@ -204,18 +204,18 @@ impl Catalog for Offer {
                 let revision = Revision::PROVISIONAL;
                 let pair = SealedPair::new(&compiled.plan, &table, revision, revision);
                 let extension = self.extension_with(&pair.policy, &pair.decisions);
-                Arc::new(resources::filter(&extension, kind))
+                Arc::new(resources::filter(&extension, own))
             })
         });
         filter.clone()
     }
 
-    fn substitute_filter(&self, kind: FilterKind) -> Option<Arc<Snapshot>> {
+    fn substitute_filter(&self, own: &NodeFilter) -> Option<Arc<Snapshot>> {
         let earlier = self.earlier.as_ref()?;
         let mut made = self.substitute.lock();
-        let filter = made.entry(kind).or_insert_with(|| {
+        let filter = made.entry(own.clone()).or_insert_with(|| {
             let extension = self.extension_with(&earlier.policy, &earlier.decisions);
-            Arc::new(resources::filter(&extension, kind))
+            Arc::new(resources::filter(&extension, own))
         });
         Some(Arc::clone(filter))
     }

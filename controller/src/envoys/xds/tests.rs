@@ -2,7 +2,6 @@ use std::time::Duration;
 
 use ombre_plan::active::ActivePlan;
 use ombre_plan::document::{Revision, split};
-use ombre_plan::filter_kind::FilterKind;
 use ombre_xds::node::Node;
 use ombre_xds::server::{Catalog, Observer};
 use ombre_xds::snapshot::{Resource, Snapshot, Type};
@@ -170,7 +169,7 @@ async fn waiting_envoy_gets_newer_decisions() {
     let same = following
         .next()
         .await
-        .interim_filter(FilterKind::Wasm, old)
+        .interim_filter(&Default::default(), old)
         .unwrap();
     assert_eq!(same.of(Type::Extension), first.of(Type::Extension));
 
@@ -186,32 +185,32 @@ async fn waiting_envoy_gets_newer_decisions() {
     let (new, _) = in_force(&following);
     assert!(new > old);
     assert!(
-        catalog.interim_filter(FilterKind::Wasm, old).is_none(),
+        catalog.interim_filter(&Default::default(), old).is_none(),
         "nothing was decided since"
     );
 
     degrade(&following.publisher, "v2");
     let catalog = following.next().await;
     let (_, decided) = in_force(&following);
-    let interim = catalog.interim_filter(FilterKind::Wasm, old).unwrap();
+    let interim = catalog.interim_filter(&Default::default(), old).unwrap();
     assert_eq!(revisions_inside(&interim), (old, decided));
     assert!(interim.of(Type::Cluster).is_empty());
     assert!(Arc::ptr_eq(
         &interim,
-        &catalog.interim_filter(FilterKind::Wasm, old).unwrap()
+        &catalog.interim_filter(&Default::default(), old).unwrap()
     ));
     assert!(
         catalog
-            .interim_filter(FilterKind::Wasm, Revision::new(1))
+            .interim_filter(&Default::default(), Revision::new(1))
             .is_none()
     );
 
     // A newer policy says no more about the old one.
     publish(&following.publisher, &other(1));
     let catalog = following.next().await;
-    let again = catalog.interim_filter(FilterKind::Wasm, old).unwrap();
+    let again = catalog.interim_filter(&Default::default(), old).unwrap();
     assert_eq!(again.of(Type::Extension), interim.of(Type::Extension));
-    assert!(catalog.interim_filter(FilterKind::Wasm, new).is_none());
+    assert!(catalog.interim_filter(&Default::default(), new).is_none());
     for number in 2..9 {
         publish(&following.publisher, &other(number));
         following.next().await;
@@ -219,7 +218,7 @@ async fn waiting_envoy_gets_newer_decisions() {
     publish(&following.publisher, &other(9));
     let catalog = following.next().await;
     assert!(
-        catalog.interim_filter(FilterKind::Wasm, old).is_none(),
+        catalog.interim_filter(&Default::default(), old).is_none(),
         "it is forgotten"
     );
 }
@@ -249,7 +248,7 @@ async fn waiting_envoy_keeps_the_decision_of_the_last_candidate() {
         .publish_with_diversions(released, Default::default(), false);
     let catalog = following.next().await;
     let interim = catalog
-        .interim_filter(FilterKind::Wasm, revisions_inside(&old).0)
+        .interim_filter(&Default::default(), revisions_inside(&old).0)
         .unwrap();
     let served = served_by(&mut filter_inside(&interim), "/shop");
     assert_eq!(served, [("stable".to_owned(), USERS)].into());

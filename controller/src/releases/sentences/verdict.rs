@@ -321,6 +321,11 @@ pub(super) fn home_held(member: &Member) -> String {
     } = member.names();
     let [rollback, promote] =
         ["rollback", "promote"].map(|it| super::command(it, member.service()));
+    if member.spec.rules.is_scaled {
+        return format!(
+            "keep the {stable} pods until they recover, because they began to fail with this release. The pods of {candidate} may be the cause, for example by taking all connections to a database: if so, run {rollback}. If {stable} has failed by itself, or cannot read this build's data, run {promote}"
+        );
+    }
     format!(
         "keep {candidate} from home until {stable} recovers, because that began to fail with this release. The canary's process may be the cause, for example by taking all connections to a database: if so, stop it, and run {rollback}. If {stable} has failed by itself, or cannot read this build's data, run {promote}"
     )

@@ -21,7 +21,9 @@ use envoy_types::util::pack_any;
 use ombre_language::policy;
 use ombre_language::policy::{Cluster, Hosts};
 
-use super::proto::{CONNECTION_BUFFER, NO_LIMIT, ads, duration, flag, http2_windows, number};
+use super::proto::{
+    CONNECTION_BUFFER, NO_LIMIT, STREAMS, ads, duration, flag, http2_windows, number,
+};
 use super::{endpoint, health_check, tls};
 
 const HTTP_OPTIONS: &str = "envoy.extensions.upstreams.http.v3.HttpProtocolOptions";
@@ -103,14 +105,22 @@ fn http_options(cluster: &Cluster, retry_policy: Option<RetryPolicy>) -> (String
 }
 
 fn circuit_breakers(limits: &policy::CircuitBreakers) -> CircuitBreakers {
-    let thresholds = Thresholds {
+    let requests = Thresholds {
         max_connections: number(limits.connections),
         max_pending_requests: number(limits.pending),
         max_requests: number(limits.requests),
         ..Thresholds::default()
     };
+    // All of them may reconnect at once.
+    let streams = Thresholds {
+        priority: STREAMS.into(),
+        max_connections: number(limits.streams),
+        max_pending_requests: number(limits.streams),
+        max_requests: number(limits.streams),
+        ..Thresholds::default()
+    };
     CircuitBreakers {
-        thresholds: vec![thresholds],
+        thresholds: vec![requests, streams],
         ..CircuitBreakers::default()
     }
 }

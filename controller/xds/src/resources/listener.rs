@@ -1,26 +1,19 @@
 //! LDS: a listener with the settings of `envoy/envoy.yaml`. It contains neither clusters nor the policy, so
 //! that a change of these never drains it: routes come by RDS and the filter by ECDS.
 
-use envoy_types::pb::envoy::config::accesslog::v3::access_log::ConfigType as LogConfig;
-use envoy_types::pb::envoy::config::accesslog::v3::access_log_filter::FilterSpecifier;
-use envoy_types::pb::envoy::config::accesslog::v3::comparison_filter::Op;
-use envoy_types::pb::envoy::config::accesslog::v3::{
-    AccessLog, AccessLogFilter, ComparisonFilter, StatusCodeFilter,
-};
+use std::net::{IpAddr, Ipv4Addr};
+
 use envoy_types::pb::envoy::config::common::mutation_rules::v3::HeaderMutation;
 use envoy_types::pb::envoy::config::common::mutation_rules::v3::header_mutation::{
     Action, RemoveOnMatch,
 };
 use envoy_types::pb::envoy::config::core::v3::http_protocol_options::HeadersWithUnderscoresAction;
-use envoy_types::pb::envoy::config::core::v3::substitution_format_string::Format;
 use envoy_types::pb::envoy::config::core::v3::{
-    ExtensionConfigSource, Http2ProtocolOptions, HttpProtocolOptions, RuntimeUInt32,
-    SubstitutionFormatString, TypedExtensionConfig, data_source,
+    CidrRange, ExtensionConfigSource, Http1ProtocolOptions, Http2ProtocolOptions,
+    HttpProtocolOptions, TypedExtensionConfig,
 };
 use envoy_types::pb::envoy::config::listener::v3::filter::ConfigType as FilterConfig;
 use envoy_types::pb::envoy::config::listener::v3::{Filter, FilterChain, Listener as Message};
-use envoy_types::pb::envoy::extensions::access_loggers::stream::v3::StdoutAccessLog;
-use envoy_types::pb::envoy::extensions::access_loggers::stream::v3::stdout_access_log::AccessLogFormat;
 use envoy_types::pb::envoy::extensions::filters::http::grpc_stats::v3::FilterConfig as GrpcStats;
 use envoy_types::pb::envoy::extensions::filters::http::grpc_stats::v3::filter_config::PerMethodStatSpecifier;
 use envoy_types::pb::envoy::extensions::filters::http::router::v3::Router;
@@ -33,23 +26,23 @@ use envoy_types::pb::envoy::extensions::filters::network::http_connection_manage
     HttpConnectionManager, HttpFilter, Rds, RequestIdExtension,
 };
 use envoy_types::pb::envoy::extensions::http::early_header_mutation::header_mutation::v3::HeaderMutation as EarlyHeaderMutation;
+use envoy_types::pb::envoy::extensions::http::original_ip_detection::xff::v3::{
+    XffConfig, XffTrustedCidrs,
+};
 use envoy_types::pb::envoy::extensions::request_id::uuid::v3::UuidRequestIdConfig;
 use envoy_types::pb::envoy::r#type::matcher::v3::StringMatcher;
 use envoy_types::pb::envoy::r#type::matcher::v3::string_matcher::MatchPattern;
 use envoy_types::pb::google::protobuf::BoolValue;
 use envoy_types::util::pack_any;
 use ombre_release::duration::Millis;
-use ombre_language::policy::Listener;
+use ombre_language::policy::{Listener, Peers};
 use ombre_plan::filter_kind::FilterKind;
 use prost::Name;
 
 use super::proto::{
     CONNECTION_BUFFER, NO_LIMIT, address, ads, duration, flag, http2_windows, matcher, number,
-    source,
 };
-use super::{extension, tls};
-
-const LOG_LINE: &str = "%START_TIME% %REQ(:METHOD)% %REQ(X-ENVOY-ORIGINAL-PATH?:PATH)% %RESPONSE_CODE% %RESPONSE_FLAGS% %RESPONSE_CODE_DETAILS% %DURATION%ms cluster=%UPSTREAM_CLUSTER% decision=\"%REQ(X-OMBRE-DECISION)%\" id=%REQ(X-REQUEST-ID)%\n";
+use super::{access_log, extension, tls};
 
 /// How long a listener waits for the filter before it serves without it.
 const FILTER_PATIENCE: Millis = Millis::from_secs(15);
@@ -63,10 +56,7 @@ const STREAMS: u32 = 100;
 pub(super) fn message(listener: &Listener, kind: FilterKind) -> Message {
     let manager = Filter {
         name: "envoy.filters.network.http_connection_manager".to_owned(),
-        config_type: Some(FilterConfig::TypedConfig(pack_any(manager(
-            &listener.name,
-            kind,
-        )))),
+        config_type: Some(FilterConfig::TypedConfig(pack_any(manager(listener, kind)))),
     };
     Message {
         name: listener.name.clone(),
@@ -81,12 +71,13 @@ pub(super) fn message(listener: &Listener, kind: FilterKind) -> Message {
     }
 }
 
-fn manager(name: &str, kind: FilterKind) -> HttpConnectionManager {
+fn manager(listener: &Listener, kind: FilterKind) -> HttpConnectionManager {
+    let Listener { name, peers, .. } = listener;
     HttpConnectionManager {
         stat_prefix: name.to_owned(),
-        // Clients are untrusted: Envoy sets x-forwarded-for to their address and removes their x-envoy-*
-        // headers.
-        use_remote_address: flag(true),
+        // With this, Envoy sets x-forwarded-proto itself, and takes the peer for the client.
+        use_remote_address: flag(*peers == Peers::Clients),
+        original_ip_detection_extensions: Vec::from_iter(client_detection(peers)),
         // A request keeps the id that it came with.
         preserve_external_request_id: true,
         request_id_extension: Some(RequestIdExtension {
@@ -102,6 +93,11 @@ fn manager(name: &str, kind: FilterKind) -> HttpConnectionManager {
         max_request_headers_kb: number(96),
         request_headers_timeout: Some(duration(HEAD_TIMEOUT)),
         stream_idle_timeout: Some(duration(SILENCE)),
+        // Apache HttpClient offers this upgrade with every plain request, and Envoy would answer 403.
+        http_protocol_options: Some(Http1ProtocolOptions {
+            ignore_http_11_upgrade: vec![prefix("TLS/")],
+            ..Http1ProtocolOptions::default()
+        }),
         http2_protocol_options: Some(Http2ProtocolOptions {
             max_concurrent_streams: number(STREAMS),
             ..http2_windows()
@@ -113,9 +109,9 @@ fn manager(name: &str, kind: FilterKind) -> HttpConnectionManager {
             headers_with_underscores_action: HeadersWithUnderscoresAction::DropHeader.into(),
             ..HttpProtocolOptions::default()
         }),
-        early_header_mutation_extensions: vec![guard()],
+        early_header_mutation_extensions: vec![guard(peers)],
         http_filters: vec![filter(kind), grpc_stats(), router()],
-        access_log: vec![access_log()],
+        access_log: vec![access_log::message(listener.access_log)],
         route_specifier: Some(RouteSpecifier::Rds(Rds {
             config_source: Some(ads(NO_LIMIT)),
             route_config_name: name.to_owned(),
@@ -124,26 +120,57 @@ fn manager(name: &str, kind: FilterKind) -> HttpConnectionManager {
     }
 }
 
-/// Removes all x-ombre-* headers of the client before the request is routed, and the tag that only a filter in front of
-/// ombre may set.
-fn guard() -> TypedExtensionConfig {
-    let own = StringMatcher {
-        ignore_case: true,
-        ..matcher(MatchPattern::Prefix("x-ombre-".to_owned()))
+/// Takes the client's address from the `x-forwarded-for` of trusted proxies, and otherwise from the connection.
+fn client_detection(peers: &Peers) -> Option<TypedExtensionConfig> {
+    let Peers::Proxies { trusted } = peers else {
+        return None;
     };
-    let remove = HeaderMutation {
-        action: Some(Action::RemoveOnMatch(RemoveOnMatch {
-            key_matcher: Some(own),
+    let range = |address: IpAddr, length: u8| CidrRange {
+        address_prefix: address.to_string(),
+        prefix_len: number(length.into()),
+    };
+    // With an empty list, Envoy would trust every peer.
+    let nobody = range(Ipv4Addr::UNSPECIFIED.into(), 32);
+    let ranges = trusted.iter().map(|it| range(it.addr(), it.prefix_len()));
+    let cidrs = ranges.chain([nobody]).collect();
+    Some(TypedExtensionConfig {
+        name: "envoy.http.original_ip_detection.xff".to_owned(),
+        typed_config: Some(pack_any(XffConfig {
+            xff_trusted_cidrs: Some(XffTrustedCidrs { cidrs }),
+            skip_xff_append: flag(false),
+            ..XffConfig::default()
         })),
+    })
+}
+
+/// Removes all x-ombre-* headers of the client before the request is routed, and the tag that only a filter in front of
+/// ombre may set. Behind proxies, Envoy would also keep some of the client's x-envoy-* headers.
+fn guard(peers: &Peers) -> TypedExtensionConfig {
+    let remove_all = |start| {
+        Action::RemoveOnMatch(RemoveOnMatch {
+            key_matcher: Some(prefix(start)),
+        })
     };
-    let remove_tag = HeaderMutation {
-        action: Some(Action::Remove("x-traffic-tag".to_owned())),
-    };
+    let mut actions = vec![
+        remove_all("x-ombre-"),
+        Action::Remove("x-traffic-tag".to_owned()),
+    ];
+    actions.extend((*peers != Peers::Clients).then(|| remove_all("x-envoy-")));
+    let mutations = actions.into_iter().map(|action| HeaderMutation {
+        action: Some(action),
+    });
     TypedExtensionConfig {
         name: "ombre_guard".to_owned(),
         typed_config: Some(pack_any(EarlyHeaderMutation {
-            mutations: vec![remove, remove_tag],
+            mutations: mutations.collect(),
         })),
+    }
+}
+
+fn prefix(start: &str) -> StringMatcher {
+    StringMatcher {
+        ignore_case: true,
+        ..matcher(MatchPattern::Prefix(start.to_owned()))
     }
 }
 
@@ -184,32 +211,5 @@ fn router() -> HttpFilter {
         name: "envoy.filters.http.router".to_owned(),
         config_type: Some(ConfigType::TypedConfig(pack_any(Router::default()))),
         ..HttpFilter::default()
-    }
-}
-
-/// Logs requests with 5xx.
-fn access_log() -> AccessLog {
-    let from = ComparisonFilter {
-        op: Op::Ge.into(),
-        value: Some(RuntimeUInt32 {
-            default_value: 500,
-            runtime_key: "ombre.log_from".to_owned(),
-        }),
-    };
-    let line = source(data_source::Specifier::InlineString(LOG_LINE.to_owned()));
-    let format = SubstitutionFormatString {
-        format: Some(Format::TextFormatSource(line)),
-        ..SubstitutionFormatString::default()
-    };
-    AccessLog {
-        name: "envoy.access_loggers.stdout".to_owned(),
-        filter: Some(AccessLogFilter {
-            filter_specifier: Some(FilterSpecifier::StatusCodeFilter(StatusCodeFilter {
-                comparison: Some(from),
-            })),
-        }),
-        config_type: Some(LogConfig::TypedConfig(pack_any(StdoutAccessLog {
-            access_log_format: Some(AccessLogFormat::LogFormat(format)),
-        }))),
     }
 }

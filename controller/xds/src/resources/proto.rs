@@ -2,6 +2,7 @@
 
 use std::net::SocketAddr;
 
+use envoy_types::pb::envoy::config::core::v3::RoutingPriority;
 use envoy_types::pb::envoy::config::core::v3::address::Address as AddressKind;
 use envoy_types::pb::envoy::config::core::v3::config_source::ConfigSourceSpecifier;
 use envoy_types::pb::envoy::config::core::v3::data_source::Specifier;
@@ -20,6 +21,9 @@ pub(super) const NO_LIMIT: Millis = Millis::ZERO;
 
 /// The request header in which the filter names the cluster.
 pub(super) const CLUSTER_HEADER: &str = "x-ombre-cluster";
+
+/// The priority of WebSockets and event streams. Each priority has its own circuit breakers, so they cannot starve requests.
+pub(super) const STREAMS: RoutingPriority = RoutingPriority::High;
 
 /// How much of a connection Envoy buffers, in bytes. This and the HTTP/2 windows are Envoy's recommendations
 /// for an edge proxy: with its defaults one client could use 256 MiB.

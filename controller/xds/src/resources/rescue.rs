@@ -15,7 +15,7 @@ use envoy_types::pb::envoy::extensions::clusters::composite::v3::cluster_config:
 use envoy_types::util::pack_any;
 use ombre_plan::protection::RescuePair;
 
-use super::proto::number;
+use super::proto::{STREAMS, number};
 
 pub(super) fn clusters(pair: &RescuePair) -> impl Iterator<Item = Cluster> {
     composites_with(pair, |_| None)
@@ -43,16 +43,17 @@ fn composite((name, members): (String, Vec<String>)) -> Cluster {
         name: "envoy.clusters.composite".to_owned(),
         typed_config: Some(pack_any(ClusterConfig { clusters })),
     };
-    let thresholds = vec![Thresholds {
+    let thresholds = [Default::default(), STREAMS].map(|priority| Thresholds {
+        priority: priority.into(),
         max_retries: number(RescuePair::CONCURRENT),
         ..Thresholds::default()
-    }];
+    });
     Cluster {
         name,
         cluster_discovery_type: Some(ClusterDiscoveryType::ClusterType(kind)),
         lb_policy: LbPolicy::ClusterProvided.into(),
         circuit_breakers: Some(CircuitBreakers {
-            thresholds,
+            thresholds: thresholds.into(),
             ..CircuitBreakers::default()
         }),
         ..Cluster::default()

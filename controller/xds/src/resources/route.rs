@@ -1,6 +1,8 @@
 //! RDS: the routes of a listener. They send each request to the cluster that the filter chose, or to the
 //! listener's default. Envoy counts critical routes by routes of their own, because a request counts in one virtual cluster
-//! only, and those are for cohorts. Each route has a copy for streams, whose timeout ends when the response begins.
+//! only, and those are for cohorts. Each route has copies for streams.
+
+mod streams;
 
 use envoy_types::pb::envoy::config::core::v3::header_value_option::HeaderAppendAction;
 use envoy_types::pb::envoy::config::core::v3::{HeaderValue, HeaderValueOption};
@@ -11,52 +13,73 @@ use envoy_types::pb::envoy::config::route::v3::route_action::{
 };
 use envoy_types::pb::envoy::config::route::v3::route_match::PathSpecifier;
 use envoy_types::pb::envoy::config::route::v3::{
-    HeaderMatcher, RetryPolicy, Route, RouteAction, RouteConfiguration, RouteMatch, VirtualCluster,
-    VirtualHost,
+    HeaderMatcher, Route, RouteAction, RouteConfiguration, RouteMatch, VirtualCluster, VirtualHost,
 };
 use envoy_types::pb::envoy::r#type::matcher::v3::string_matcher::MatchPattern;
-use ombre_language::policy::{CohortLabel, Listener, RouteStatistic};
+use ombre_language::policy::{CohortLabel, Listener, Peers, Policy, RouteStatistic, RouteTimeout};
 use ombre_release::duration::Millis;
 
 use super::proto::{CLUSTER_HEADER, duration, exactly, matcher};
 
-pub(super) fn message(
-    listener: &Listener,
-    cohorts: &[CohortLabel],
-    critical: &[RouteStatistic],
+const DECISION: &str = "x-ombre-decision";
+
+/// What the routes of all listeners take from the policy.
+pub(super) struct Services<'p> {
+    cohorts: Vec<CohortLabel>,
+    critical: Vec<RouteStatistic>,
+    timeouts: Vec<&'p RouteTimeout>,
     has_shadows: bool,
-) -> RouteConfiguration {
-    let is_decided = header(CLUSTER_HEADER, HeaderMatchSpecifier::PresentMatch(true));
-    let decided = |name: &str, headers| {
+}
+
+impl<'p> Services<'p> {
+    pub(super) fn of(policy: &'p Policy) -> Self {
+        Self {
+            cohorts: policy.cohorts(),
+            critical: policy.route_statistics(),
+            timeouts: policy.route_timeouts(),
+            has_shadows: policy.has_shadows(),
+        }
+    }
+}
+
+pub(super) fn message(listener: &Listener, services: &Services<'_>) -> RouteConfiguration {
+    let decided = |name: &str, headers, timeout| {
         let by_header = ClusterSpecifier::ClusterHeader(CLUSTER_HEADER.to_owned());
-        route(name, headers, by_header, listener.timeout)
+        route(name, headers, by_header, timeout)
     };
-    let default = ClusterSpecifier::Cluster(listener.default_cluster.clone());
-    let counted = critical.iter().map(|critical| {
-        let decision = begins("x-ombre-decision", &critical.decision);
+    let counted = services.critical.iter().map(|critical| {
+        let mut timeouts = services.timeouts.iter();
+        let own = timeouts.find(|it| critical.decision.starts_with(&it.decision));
+        let headers = vec![begins(DECISION, &critical.decision), no_preflight()];
+        let timeout = own.map_or(listener.timeout, |it| it.limit);
         Route {
             stat_prefix: critical.name.clone(),
-            ..decided(&critical.name, vec![decision, no_preflight()])
+            ..decided(&critical.name, headers, timeout)
         }
     });
-    let mut routes: Vec<Route> = counted.collect();
-    routes.push(decided("decided", vec![is_decided]));
-    routes.push(route("default", Vec::new(), default, listener.timeout));
-    if has_shadows {
+    let timed = services.timeouts.iter().map(|it| {
+        let headers = vec![begins(DECISION, &it.decision), present(CLUSTER_HEADER)];
+        decided("decided", headers, it.limit)
+    });
+    let default = ClusterSpecifier::Cluster(listener.default_cluster.clone());
+    let others = [
+        decided("decided", vec![present(CLUSTER_HEADER)], listener.timeout),
+        route("default", Vec::new(), default, listener.timeout),
+    ];
+    let mut routes = Vec::from_iter(counted.chain(timed).chain(others));
+    if services.has_shadows {
         routes.iter_mut().for_each(copy_to_shadow);
-    }
-    if listener.timeout.is_some() {
-        routes = routes.into_iter().flat_map(with_streams).collect();
     }
     RouteConfiguration {
         name: listener.name.clone(),
         virtual_hosts: vec![VirtualHost {
             name: "all".to_owned(),
             domains: vec!["*".to_owned()],
-            routes,
-            virtual_clusters: cohorts.iter().map(virtual_cluster).collect(),
+            routes: routes.into_iter().flat_map(streams::with_copies).collect(),
+            virtual_clusters: services.cohorts.iter().map(virtual_cluster).collect(),
             ..VirtualHost::default()
         }],
+        request_headers_to_add: client_headers(&listener.peers),
         response_headers_to_add: response_headers(),
         ..RouteConfiguration::default()
     }
@@ -90,29 +113,6 @@ fn route(
     }
 }
 
-/// A route after its copies for gRPC calls and server-sent events. Nothing in a call says whether it is a stream, so one
-/// without response headers still times out.
-fn with_streams(route: Route) -> [Route; 3] {
-    let events = matcher(MatchPattern::Contains("text/event-stream".to_owned()));
-    let kinds = [
-        begins("content-type", "application/grpc"),
-        header("accept", HeaderMatchSpecifier::StringMatch(events)),
-    ];
-    let [calls, events] = kinds.map(|kind| {
-        let mut copy = route.clone();
-        if let (Some(matches), Some(Action::Route(action))) = (&mut copy.r#match, &mut copy.action)
-        {
-            matches.headers.insert(0, kind);
-            action.retry_policy = Some(RetryPolicy {
-                per_try_timeout: action.timeout.replace(duration(Millis::ZERO)),
-                ..RetryPolicy::default()
-            });
-        }
-        copy
-    });
-    [calls, events, route]
-}
-
 /// Has Envoy copy the requests for which the filter says so. It keeps the headers and bodies of all requests for that, and so
 /// only while a policy needs it.
 fn copy_to_shadow(route: &mut Route) {
@@ -134,6 +134,10 @@ fn no_preflight() -> HeaderMatcher {
     }
 }
 
+fn present(name: &str) -> HeaderMatcher {
+    header(name, HeaderMatchSpecifier::PresentMatch(true))
+}
+
 fn equals(name: &str, text: &str) -> HeaderMatcher {
     header(name, HeaderMatchSpecifier::StringMatch(exactly(text)))
 }
@@ -151,24 +155,42 @@ fn header(name: &str, test: HeaderMatchSpecifier) -> HeaderMatcher {
     }
 }
 
+/// Behind proxies, Envoy does not name the client by itself. A single address leaves the application nothing to choose from
+/// that a client could have forged.
+fn client_headers(peers: &Peers) -> Vec<HeaderValueOption> {
+    let names: &[&str] = match peers {
+        Peers::Clients => &[],
+        Peers::Proxies { trusted } if trusted.is_empty() => &["x-envoy-external-address"],
+        Peers::Proxies { .. } => &["x-envoy-external-address", "x-forwarded-for"],
+    };
+    let address = "%DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT%";
+    names.iter().map(|name| set(name, address)).collect()
+}
+
+fn set(key: &str, value: &str) -> HeaderValueOption {
+    HeaderValueOption {
+        append_action: HeaderAppendAction::OverwriteIfExistsOrAdd.into(),
+        ..add(key, value)
+    }
+}
+
+fn add(key: &str, value: &str) -> HeaderValueOption {
+    HeaderValueOption {
+        header: Some(HeaderValue {
+            key: key.to_owned(),
+            value: value.to_owned(),
+            ..HeaderValue::default()
+        }),
+        append_action: HeaderAppendAction::AppendIfExistsOrAdd.into(),
+        ..HeaderValueOption::default()
+    }
+}
+
 /// The decision, for debugging, and the cookie of a user who has just got an identity. Envoy adds no empty
 /// headers.
 fn response_headers() -> Vec<HeaderValueOption> {
-    let header = |action: HeaderAppendAction| {
-        move |key: &str, value: &str| HeaderValueOption {
-            header: Some(HeaderValue {
-                key: key.to_owned(),
-                value: value.to_owned(),
-                ..HeaderValue::default()
-            }),
-            append_action: action.into(),
-            ..HeaderValueOption::default()
-        }
-    };
-    let set = header(HeaderAppendAction::OverwriteIfExistsOrAdd);
-    let add = header(HeaderAppendAction::AppendIfExistsOrAdd);
     vec![
-        set("x-ombre-decision", "%REQ(x-ombre-decision)%"),
+        set(DECISION, "%REQ(x-ombre-decision)%"),
         add("set-cookie", "%REQ(x-ombre-set-cookie)%"),
         add("vary", "%REQ(x-ombre-vary)%"),
         add("cache-control", "%REQ(x-ombre-cache-control)%"),

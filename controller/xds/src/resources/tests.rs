@@ -452,9 +452,8 @@ fn routes_use_filter_choice_or_default_cluster() {
         assert_eq!(routes.name, listener);
         let host = &routes.virtual_hosts[0];
         assert_eq!(host.domains, ["*"]);
-        // The last of each three is for ordinary requests.
-        let copies = if listener == "tls" { 1 } else { 3 };
-        let ordinary = || host.routes.iter().skip(copies - 1).step_by(copies);
+        // The last of each four is for ordinary requests.
+        let ordinary = || host.routes.iter().skip(3).step_by(4);
         let to = ordinary().map(|route| match &route.action {
             Some(Action::Route(action)) => {
                 assert_eq!(action.timeout, timeout, "{listener}");
@@ -507,4 +506,20 @@ fn filter_gets_documents_and_code() {
     };
     assert_eq!(vm.vm_id, "ombre");
     assert!(format!("{:?}", vm.code).contains("/opt/ombre.wasm"));
+}
+
+#[test]
+fn envoy_with_its_own_wasm_file_gets_no_code() {
+    let extension = Extension {
+        wasm: super::FilterCode::Inline(&[0; 100_000]),
+        configuration: Vec::new(),
+        revisions: Revisions::default(),
+    };
+    let size = |metadata: Option<(String, String)>| {
+        let node = Node::new("e1", "", metadata).unwrap();
+        let snapshot = super::filter(&extension, node.filter());
+        snapshot.of(Type::Extension)["ombre"].body().len()
+    };
+    assert!(size(None) > 100_000);
+    assert!(size(Some(("ombre.wasm".into(), "/own.wasm".into()))) < 1000);
 }

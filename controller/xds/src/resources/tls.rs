@@ -4,12 +4,13 @@ use envoy_types::pb::envoy::config::core::v3::TransportSocket;
 use envoy_types::pb::envoy::config::core::v3::transport_socket::ConfigType;
 use envoy_types::pb::envoy::extensions::transport_sockets::tls::v3::common_tls_context::ValidationContextType;
 use envoy_types::pb::envoy::extensions::transport_sockets::tls::v3::subject_alt_name_matcher::SanType;
+use envoy_types::pb::envoy::extensions::transport_sockets::tls::v3::tls_parameters::TlsProtocol;
 use envoy_types::pb::envoy::extensions::transport_sockets::tls::v3::{
     CertificateValidationContext, CommonTlsContext, DownstreamTlsContext, SubjectAltNameMatcher,
-    TlsCertificate, UpstreamTlsContext,
+    TlsCertificate, TlsParameters, UpstreamTlsContext,
 };
 use envoy_types::util::pack_any;
-use ombre_language::policy::{DownstreamTls, SubjectName, UpstreamTls};
+use ombre_language::policy::{DownstreamTls, SIGNATURE_ALGORITHMS, SubjectName, UpstreamTls};
 use prost::Name;
 
 use super::proto::{exactly, file};
@@ -25,12 +26,23 @@ pub(super) fn upstream(tls: &UpstreamTls, http2: bool) -> TransportSocket {
         common_tls_context: Some(CommonTlsContext {
             tls_certificates: identity.map(|(cert, key)| certificate(cert, key)).collect(),
             alpn_protocols: http2.then(|| "h2".to_owned()).into_iter().collect(),
+            tls_params: Some(client_parameters()),
             validation_context_type: Some(ValidationContextType::ValidationContext(validation)),
             ..CommonTlsContext::default()
         }),
         sni: tls.sni.clone().unwrap_or_default(),
         ..UpstreamTlsContext::default()
     })
+}
+
+/// By default, Envoy as a client offers neither TLS 1.3, P-384 nor Ed25519.
+fn client_parameters() -> TlsParameters {
+    TlsParameters {
+        tls_maximum_protocol_version: TlsProtocol::TlSv13.into(),
+        ecdh_curves: ["X25519", "P-256", "P-384"].map(str::to_owned).into(),
+        signature_algorithms: SIGNATURE_ALGORITHMS.map(str::to_owned).into(),
+        ..TlsParameters::default()
+    }
 }
 
 pub(super) fn downstream(tls: &DownstreamTls) -> TransportSocket {

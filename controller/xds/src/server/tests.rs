@@ -13,7 +13,6 @@ use futures_util::future::pending;
 use futures_util::stream::unfold;
 use ombre_listen::{ListenerKind, Tls};
 use ombre_plan::document::Revision;
-use ombre_plan::filter_kind::FilterKind;
 use tokio::io::copy_bidirectional;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc;
@@ -382,7 +381,7 @@ impl Catalog for InterimCatalog {
         Arc::clone(&self.newest)
     }
 
-    fn interim_filter(&self, _kind: FilterKind, policy: Revision) -> Option<Arc<Snapshot>> {
+    fn interim_filter(&self, _: &NodeFilter, policy: Revision) -> Option<Arc<Snapshot>> {
         (policy == self.policy).then(|| Arc::clone(&self.filter))
     }
 }
@@ -458,7 +457,7 @@ impl Catalog for TwoReleases {
         Arc::clone(&self.newest)
     }
 
-    fn substitute_filter(&self, _kind: FilterKind) -> Option<Arc<Snapshot>> {
+    fn substitute_filter(&self, _: &NodeFilter) -> Option<Arc<Snapshot>> {
         Some(Arc::clone(&self.substitute))
     }
 }

@@ -430,13 +430,18 @@ spec:
                         type: integer
                     type: object
                   rescue:
-                    description: "Lets the stable version answer the reads that the candidate fails. Default: off."
+                    description: |-
+                      Lets the stable version answer the reads that the candidate fails. Default: off, except for a Kubernetes workload
+                      behind the chart's gateway.
                     properties:
                       budget:
                         description: "The most rescues, in percent of the service's requests. Default: 20."
                         maximum: 100
                         minimum: 0
                         type: number
+                      enabled:
+                        description: "Whether it is on. Default: true."
+                        type: boolean
                       not_found:
                         description: Also those with a 404.
                         type: boolean
@@ -816,13 +821,15 @@ spec:
                     minimum: 0
                     type: number
                   on_no_traffic:
-                    description: "What becomes of a build that no request has reached by the deadline. Default: `withdraw`."
+                    description: "What becomes of a build that no request has reached by the deadline. Default: `withdraw`, but a Kubernetes workload waits."
                     enum:
                     - withdraw
                     - promote
                     type: string
                   pin_pages:
-                    description: "Keep the scripts and calls of an open page on the build that served it, by a cookie. Default: false."
+                    description: |-
+                      Keep the scripts and calls of an open page on the build that served it, by a cookie. Default: false, except for a
+                      Kubernetes workload.
                     type: boolean
                   ramp:
                     description: "Who raises the share. Default: `automatic` with a `degrade` block, else an operator."
@@ -930,6 +937,10 @@ spec:
                       type: string
                     rewrite:
                       description: "The path that the upstream gets, like `/orders/{id}` or `/next{path}`. Default: the request's path."
+                      type: string
+                    timeout:
+                      description: "The longest time for an answer, on listeners that ombre serves over xDS; `0s` for no limit. Default: the listener's."
+                      pattern: ^(([0-9.]+ ?[a-z]+ ?)+|P[0-9.TWDHMS]+)$
                       type: string
                     writes:
                       description: "Which requests may change data: `always`, `never`, or a list of methods. Default: those whose method is not safe."

@@ -41,6 +41,10 @@ istio_namespace: {{ (.Values.workloads).istioNamespace | default "istio-system" 
 {{- $nodes := dict "cluster" (printf "%s-gateway" (include "ombre.name" .)) }}
 {{- $listener := dict "name" "gateway" "address" "0.0.0.0:8080" "default_cluster" "gateway_default" "nodes" $nodes }}
 {{- $listener = merge $listener .Values.gateway.listener }}
+{{- $isInternal := and (eq .Values.gateway.service.type "ClusterIP") (not (hasKey $listener "tls")) }}
+{{- if and $isInternal (not (hasKey .Values.gateway.listener "behind_proxy")) }}
+{{- $_ := set $listener "behind_proxy" true }}
+{{- end }}
 {{- $cluster := merge (dict "name" "gateway_default") .Values.gateway.defaultCluster }}
 {{- $_ := set $files "gateway.yaml" (toYaml (dict "apiVersion" "ombre/v1" "listeners" (list $listener) "clusters" (list $cluster))) }}
 {{- end }}

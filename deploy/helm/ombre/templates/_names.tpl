@@ -16,6 +16,20 @@
 {{ .Values.envoyToken.existingSecret | default (printf "%s-envoy" (include "ombre.name" .)) }}
 {{- end }}
 
+{{/* The Secret with the ServiceMonitor's token. Empty if none is needed. */}}
+{{- define "ombre.metricsSecret" -}}
+{{- $access := .Values.access }}
+{{- if and .Values.serviceMonitor.enabled (hasKey $access "public") (not (has "metrics" $access.public)) }}
+{{- (.Values.serviceMonitor.token).existingSecret | default (printf "%s-metrics" (include "ombre.name" .)) }}
+{{- end }}
+{{- end }}
+
+{{/* The token in one of the chart's Secrets, or a new one. Takes (list $ NAME). */}}
+{{- define "ombre.token" -}}
+{{- $known := lookup "v1" "Secret" (first .).Release.Namespace (last .) | dig "data" "token" "" | b64dec }}
+{{- $known | default (printf "ombre_%s" (randBytes 32 | sha256sum)) }}
+{{- end }}
+
 {{/* Both take (list $ COMPONENT). */}}
 {{- define "ombre.selector" -}}
 app.kubernetes.io/name: ombre

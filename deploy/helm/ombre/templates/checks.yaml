@@ -46,8 +46,17 @@ create the namespaces itself.
 {{- end }}
 {{- end }}
 
-{{- if and .serviceMonitor.enabled (hasKey .access "public") (not (has "metrics" .access.public)) }}
-{{- fail "the ServiceMonitor sends no token: add `metrics` to access.public" }}
+{{- if include "ombre.metricsSecret" $ }}
+{{- $token := .serviceMonitor.token | default dict }}
+{{- $isMade := and (not $token.existingSecret) (not $token.hash) (lookup "v1" "Namespace" "" "kube-system") }}
+{{- if not (or $isMade (and $token.existingSecret $token.hash)) }}
+{{- fail "the ServiceMonitor needs a token, which the chart can make only with a cluster: set serviceMonitor.token.existingSecret and serviceMonitor.token.hash, or add `metrics` to access.public" }}
+{{- end }}
+{{- range .access.principals }}
+{{- if eq (toString .name) "prometheus" }}
+{{- fail "the chart adds the principal `prometheus` itself: choose another name in access.principals" }}
+{{- end }}
+{{- end }}
 {{- end }}
 
 {{- if .gateway.enabled }}

@@ -1,7 +1,6 @@
 {{- $hash := .Values.envoyToken.hash }}
 {{- if not .Values.envoyToken.existingSecret }}
-{{- $known := lookup "v1" "Secret" .Release.Namespace (include "ombre.tokenSecret" .) | dig "data" "token" "" | b64dec }}
-{{- $token := $known | default (printf "ombre_%s" (randBytes 32 | sha256sum)) }}
+{{- $token := include "ombre.token" (list . (include "ombre.tokenSecret" .)) }}
 {{- $hash = printf "sha256:%s" (sha256sum $token) }}
 apiVersion: v1
 kind: Secret
@@ -22,6 +21,21 @@ data:
 {{- end }}
 ---
 {{- $principals := prepend .Values.access.principals (dict "name" "envoy" "role" "envoy" "tokens" (list $hash)) }}
+{{- if include "ombre.metricsSecret" . }}
+{{- $hash := (.Values.serviceMonitor.token).hash }}
+{{- if not (.Values.serviceMonitor.token).existingSecret }}
+{{- $token := include "ombre.token" (list . (include "ombre.metricsSecret" .)) }}
+{{- $hash = printf "sha256:%s" (sha256sum $token) }}
+apiVersion: v1
+kind: Secret
+metadata: {{- include "ombre.metadata" (list . "controller" "-metrics") | nindent 2 }}
+data:
+  token: {{ b64enc $token }}
+---
+{{- end }}
+{{- $viewer := dict "name" "prometheus" "role" "viewer" "services" (list "*") "tokens" (list $hash) }}
+{{- $principals = append $principals $viewer }}
+{{- end }}
 {{- $access := merge (dict "apiVersion" "ombre/v1" "principals" $principals) (omit .Values.access "principals") }}
 apiVersion: v1
 kind: ConfigMap

@@ -26,13 +26,19 @@ spec:
       initContainers:
         - name: bootstrap
           {{- include "ombre.container" . | nindent 10 }}
-          command: [sh, -c, 'exec ombre bootstrap "$@" >/etc/ombre/bootstrap/envoy.yaml', sh]
+          # Envoy reads the filter from a file, because it would keep a copy of its code for each decision.
+          command:
+            - sh
+            - -c
+            - ombre filter /etc/ombre/bootstrap/ombre.wasm && exec ombre bootstrap "$@" >/etc/ombre/bootstrap/envoy.yaml
+            - sh
           args:
             - --node=$(POD_NAME)
             - --cluster={{ $name }}-gateway
             - --controller={{ $name }}-xds.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}:18000
             - --token-file=/etc/ombre/token/token
             - --admin=127.0.0.1:9901
+            - --metadata=ombre.wasm=/etc/ombre/bootstrap/ombre.wasm
             - --delta
             {{- if .Values.tls.existingSecret }}
             - --ca=/etc/ombre/ca/ca.crt

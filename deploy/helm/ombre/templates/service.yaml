@@ -21,12 +21,13 @@ spec:
     matchLabels: {{- include "ombre.selector" (list . "controller") | nindent 6 }}
   {{- /* Without honorLabels, the target's `service` label would replace that of the releases. */}}
   endpoints:
-    {{- if .Values.tls.insecure }}
-    - { port: http-api, path: /metrics, honorLabels: true }
-    {{- else }}
-    - port: https-api
+    - port: {{ ternary "http" "https" .Values.tls.insecure }}-api
       path: /metrics
       honorLabels: true
+      {{- with include "ombre.metricsSecret" . }}
+      authorization: { credentials: { name: {{ quote . }}, key: token } }
+      {{- end }}
+    {{- if not .Values.tls.insecure }}
       scheme: https
       tlsConfig:
         serverName: {{ include "ombre.host" . }}

@@ -2,6 +2,7 @@
 
 use anyhow::{Context, bail};
 use ombre_envoy::CONTROLLER;
+use ombre_language::policy::SIGNATURE_ALGORITHMS;
 use serde_json::{Value, json};
 
 use crate::manifest::{field, items, list_field, remove, remove_items, text, to_yaml};
@@ -90,7 +91,7 @@ pub(super) fn controller(delivery: &Delivery<'_>) -> Value {
             "@type": "type.googleapis.com/envoy.extensions.transport_sockets.tls.v3.UpstreamTlsContext",
             "sni": service,
             "common_tls_context": {
-                "tls_params": { "ecdh_curves": ["P-256", "P-384"] },
+                "tls_params": { "ecdh_curves": ["P-256", "P-384"], "signature_algorithms": SIGNATURE_ALGORITHMS },
                 "validation_context": { "trusted_ca": { "inline_string": pem }, "match_typed_subject_alt_names": names },
             },
         } });

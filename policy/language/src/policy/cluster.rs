@@ -15,7 +15,7 @@ use crate::raw::{RawCluster, RawEndpoint, RawHealthCheck, RawOutlierDetection};
 use crate::report::Field;
 pub use health_check::{HealthCheck, Probe};
 pub use limits::{CircuitBreakers, OutlierDetection};
-pub use tls::{SubjectName, UpstreamTls};
+pub use tls::{SIGNATURE_ALGORITHMS, SubjectName, UpstreamTls};
 
 /// The cluster of the controller itself. `ombre bootstrap` writes it.
 pub const OWN_CLUSTER: &str = "ombre_xds";

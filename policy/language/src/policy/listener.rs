@@ -2,11 +2,12 @@
 
 use std::net::SocketAddr;
 
+use ipnet::IpNet;
 use ombre_release::duration::Millis;
 
-use super::names::{Unique, check_cluster, check_file, check_span, socket_address};
+use super::names::{Unique, check_cluster, check_file, check_span, network, socket_address};
 use crate::raw::RawListener;
-pub use crate::raw::{DownstreamTls, Nodes};
+pub use crate::raw::{AccessLog, DownstreamTls, Nodes};
 use crate::report::{Field, Place};
 
 const TIMEOUT: Millis = Millis::from_secs(15);
@@ -25,20 +26,45 @@ pub struct Listener {
     pub timeout: Option<Millis>,
     /// TLS to clients.
     pub tls: Option<DownstreamTls>,
+    /// Who connects to it.
+    pub peers: Peers,
+    /// The requests that Envoy logs.
+    pub access_log: AccessLog,
     /// Which Envoys get it.
     pub nodes: Nodes,
     pub(crate) place: Place,
+}
+
+/// Who connects to a listener.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Peers {
+    /// The clients themselves.
+    Clients,
+    /// Proxies, which name the client's scheme.
+    Proxies {
+        /// Those that may name its address too.
+        trusted: Vec<IpNet>,
+    },
+}
+
+impl Peers {
+    fn validate(at: &Field<'_>, raw: &RawListener) -> Self {
+        let at = at.key("trusted_proxies");
+        let ranges = at.items(&raw.trusted_proxies);
+        let trusted = Vec::from_iter(ranges.filter_map(|(at, text)| at.take(network(text))));
+        match raw.behind_proxy || !trusted.is_empty() {
+            true => Self::Proxies { trusted },
+            false => Self::Clients,
+        }
+    }
 }
 
 impl Listener {
     pub(crate) fn validate(at: &Field<'_>, raw: &RawListener, known: &mut Unique) -> Option<Self> {
         known.check_name(&at.key("name"), &raw.name);
         check_cluster(&at.key("default_cluster"), &raw.default_cluster);
-        let timeout = raw.timeout.unwrap_or(TIMEOUT);
-        let timeout = (timeout != Millis::ZERO).then_some(timeout);
-        if let Some(timeout) = timeout {
-            check_span(&at.key("timeout"), timeout);
-        }
+        let timeout = time_limit(&at.key("timeout"), raw.timeout.unwrap_or(TIMEOUT));
+        let peers = Peers::validate(at, raw);
         if let Some(tls) = &raw.tls {
             check_file(&at.key("tls.cert"), &tls.cert);
             check_file(&at.key("tls.key"), &tls.key);
@@ -50,6 +76,8 @@ impl Listener {
             default_cluster: raw.default_cluster.clone(),
             timeout,
             tls: raw.tls.clone(),
+            peers,
+            access_log: raw.access_log,
             nodes: raw.nodes.clone(),
             place: at.place.clone(),
         })
@@ -84,6 +112,12 @@ impl Nodes {
             check_node_text(&metadata.key(key), text);
         }
     }
+}
+
+/// `None` for `0s`, which means no limit.
+pub(super) fn time_limit(at: &Field<'_>, timeout: Millis) -> Option<Millis> {
+    let limit = (timeout != Millis::ZERO).then_some(timeout);
+    limit.inspect(|it| check_span(at, *it))
 }
 
 /// Checks a value of `node` in Envoy's bootstrap.

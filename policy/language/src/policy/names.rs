@@ -1,8 +1,9 @@
 //! Checks of names and addresses. Names are short, and safe in headers, statistics and URLs.
 
 use std::collections::{BTreeMap, HashSet};
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 
+use ipnet::IpNet;
 use ombre_plan::vocabulary::Methods;
 use ombre_release::duration::Millis;
 
@@ -235,6 +236,31 @@ impl Field<'_> {
     }
 }
 
+/// An IP address, or a range in CIDR notation.
+pub(super) fn network(text: &str) -> Result<IpNet, String> {
+    let network = text.parse::<IpNet>().ok();
+    // Some parsers read `010` as octal and others as decimal. The standard library refuses it.
+    let address = text
+        .split('/')
+        .next()
+        .and_then(|it| it.parse::<IpAddr>().ok());
+    let network = address.and_then(|address| match text.contains('/') {
+        true => network,
+        false => Some(address.into()),
+    });
+    match network {
+        None => Err(format!(
+            "`{text}` is not an address or a range: write it like `203.0.113.7`, `203.0.113.0/24` or `2001:db8::/32`"
+        )),
+        Some(network) if network.trunc() != network => Err(format!(
+            "`{text}` has bits beyond its prefix: write `{}` for the range, or `{}` for the one address",
+            network.trunc(),
+            network.addr()
+        )),
+        Some(network) => Ok(network),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     #[cfg(target_arch = "wasm32")]
@@ -298,7 +324,7 @@ mod tests {
             }
 
             #[test]
-            fn addresses_are_not_hosts(ip in any::<std::net::IpAddr>(), port in any::<u16>()) {
+            fn addresses_are_not_hosts(ip in any::<IpAddr>(), port in any::<u16>()) {
                 prop_assert!(host_and_port(&SocketAddr::new(ip, port).to_string()).is_err());
             }
         }

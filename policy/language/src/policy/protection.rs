@@ -30,7 +30,8 @@ impl Mechanisms {
             at.key("sync_log").error("cannot be used with `rollout.pin_pages`, because a user would write to both versions: remove one of them");
         }
         let (at, obstacle) = (at.key("rescue"), obstacle(raw, service));
-        let rescue = raw.rescue.map(|raw| {
+        let rescue = raw.rescue.filter(|it| it.enabled != Some(false));
+        let rescue = rescue.map(|raw| {
             if let Some(obstacle) = obstacle {
                 at.error(format!(
                     "cannot be used with {obstacle}: remove one of them"

@@ -114,7 +114,7 @@ impl Service {
         terms.is_return = rollout.is_return;
         terms.compares_json &= !rollout.is_return && rollout.is_guarded();
         terms.is_rolling = rollout.is_rolling;
-        terms.has_home = rollout.home.is_some();
+        terms.has_home = rollout.home.is_some() || rollout.is_scaled;
         terms.stable_at_deployment = rollout.stable_at_deployment;
         terms.is_urgent = rollout.is_urgent;
         terms.is_smoke_tested = rollout.is_smoke_tested;
@@ -127,7 +127,8 @@ impl Service {
             && (self.candidate().is_some_and(|it| it.api.is_some())
                 || self.colors.iter().any(|(_, it)| *it == rollout.candidate));
         terms.promotes_unreached = rollout.on_no_traffic == Some(OnNoTraffic::Promote);
-        terms.awaits_traffic = rollout.is_scaled;
+        terms.awaits_traffic =
+            rollout.is_scaled && rollout.on_no_traffic != Some(OnNoTraffic::Withdraw);
         terms.needs_users =
             rollout.on_no_traffic == Some(OnNoTraffic::Withdraw) && !rollout.is_return;
         Some(terms)

@@ -156,7 +156,7 @@ impl Rollout {
             is_rolling: false,
             is_urgent: false,
             is_smoke_tested: false,
-            stable_at_deployment: None,
+            stable_at_deployment: raw.workload.and(raw.stable_at_start),
             moved_pages: None,
             are_pins_suspended: false,
             pins_pages: raw.pin_pages.unwrap_or_default(),

@@ -2,9 +2,11 @@
 
 use ombre_plan::version::RequestedVersion;
 use ombre_plan::vocabulary::{Caching, Methods, Writes};
+use ombre_release::duration::Millis;
 
 use super::critical;
 use super::life_cycle::api_number;
+use super::listener::time_limit;
 use super::names::{KnownNames, is_name_byte, is_token_byte};
 use super::rewrite::{PathPart, rewrite};
 use crate::pattern;
@@ -31,6 +33,16 @@ pub(crate) struct Route {
     pub(crate) caching: Caching,
     /// Whether the candidate is also judged by this route alone.
     pub(crate) critical: bool,
+    pub(crate) timeout: Option<RouteTimeout>,
+}
+
+/// A route's own timeout, for the listeners that ombre serves.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RouteTimeout {
+    /// What the `x-ombre-decision` of its requests begins with.
+    pub decision: String,
+    /// `None` for no limit.
+    pub limit: Option<Millis>,
 }
 
 /// A host of a route, in lower case.
@@ -91,6 +103,10 @@ impl Route {
             writes,
             caching: raw.caching.unwrap_or(service.caching),
             critical: raw.critical,
+            timeout: raw.timeout.map(|it| RouteTimeout {
+                decision: format!("route={};", raw.name),
+                limit: time_limit(&at.key("timeout"), it),
+            }),
             template,
         })
     }

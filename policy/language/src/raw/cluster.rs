@@ -97,6 +97,8 @@ pub struct RawCircuitBreakers {
     pub pending: Option<u32>,
     /// Concurrent requests. Default: 4096.
     pub requests: Option<u32>,
+    /// Open WebSockets and event streams, which the other limits do not count. Default: 16384.
+    pub streams: Option<u32>,
 }
 
 /// When to eject a failing host: `off` for never, or a map.

@@ -57,7 +57,8 @@ pub struct ParsedDegrade {
     pub(crate) drain: Option<RawDrain>,
     /// Where the candidate's writes are replayed in a rollback. Default: the versions share their data.
     pub sync_log: Option<RawSyncLog>,
-    /// Lets the stable version answer the reads that the candidate fails. Default: off.
+    /// Lets the stable version answer the reads that the candidate fails. Default: off, except for a Kubernetes workload
+    /// behind the chart's gateway.
     pub(crate) rescue: Option<RawRescue>,
 }
 
@@ -65,6 +66,8 @@ pub struct ParsedDegrade {
 #[derive(Clone, Copy, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RawRescue {
+    /// Whether it is on. Default: true.
+    pub enabled: Option<bool>,
     /// Also those with a 404.
     #[serde(default)]
     pub not_found: bool,

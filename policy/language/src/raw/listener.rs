@@ -20,9 +20,29 @@ pub struct RawListener {
     pub timeout: Option<Millis>,
     /// TLS to clients. Default: plain text.
     pub tls: Option<DownstreamTls>,
+    /// Whether a proxy in front ends TLS, so that requests keep its `X-Forwarded-Proto`. `trusted_proxies` implies it.
+    #[serde(default)]
+    pub behind_proxy: bool,
+    /// The addresses or CIDR ranges of the proxies whose `X-Forwarded-For` names the client. Default: none.
+    #[serde(default)]
+    pub trusted_proxies: Vec<String>,
+    /// The requests that Envoy logs to its standard output. Default: `errors`.
+    #[serde(default)]
+    pub access_log: AccessLog,
     /// The Envoys that get the listener. Default: all.
     #[serde(default)]
     pub nodes: Nodes,
+}
+
+/// The requests that Envoy logs.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum AccessLog {
+    /// Those that get a 5xx.
+    #[default]
+    Errors,
+    /// All, each with its client's address and user agent.
+    All,
 }
 
 /// TLS to clients. The files are on Envoy's machine.

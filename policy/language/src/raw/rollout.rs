@@ -3,6 +3,7 @@
 use ombre_release::duration::Millis;
 use ombre_release::machine::Retry;
 use ombre_release::machine::Serial;
+use ombre_release::samples::Sum;
 use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer};
 
@@ -27,7 +28,8 @@ pub struct RawRollout {
     /// How long a promoted build in a slot or a workload can still be rolled back. Default: with a `home`, or a workload's
     /// `within`, five times `hold` and at most 2m; otherwise none.
     pub watch: Option<Millis>,
-    /// Keep the scripts and calls of an open page on the build that served it, by a cookie. Default: false.
+    /// Keep the scripts and calls of an open page on the build that served it, by a cookie. Default: false, except for a
+    /// Kubernetes workload.
     pub pin_pages: Option<bool>,
     /// The release group. Its services give their candidates the same users, and step and roll back together.
     pub group: Option<String>,
@@ -42,7 +44,7 @@ pub struct RawRollout {
     pub steps: Option<Vec<RawStep>>,
     /// The deadline: steps advance in time to meet it, and a build that is still in doubt then is withdrawn. Default: none.
     pub within: Option<Millis>,
-    /// What becomes of a build that no request has reached by the deadline. Default: `withdraw`.
+    /// What becomes of a build that no request has reached by the deadline. Default: `withdraw`, but a Kubernetes workload waits.
     pub on_no_traffic: Option<OnNoTraffic>,
     /// Intended changes, whose responses are not compared. Each is `[METHOD] PATH [STATUS]`, like `GET /legacy/** 404`,
     /// or `PATH opened`, `field NAME`, `empty [PATH] NAME` or `slower`.
@@ -68,6 +70,9 @@ pub struct RawRollout {
     /// Identifies the release of a pod template. ombre writes it for a Release with a `workload`.
     #[schemars(skip)]
     pub workload: Option<Serial>,
+    /// The stable pods' recent requests when that template's first pod started. ombre writes it too.
+    #[schemars(skip)]
+    pub stable_at_start: Option<Sum>,
 }
 
 /// What becomes of a build that no request has reached by the deadline.

@@ -6,15 +6,19 @@ mod long {
 
     use anyhow::{Context, Result, ensure};
     use ombre_tests::binaries::workspace;
+    use ombre_tests::client::Ask;
     use ombre_tests::http;
     use ombre_tests::kubernetes::Node;
+    use ombre_tests::load::{Load, Shot};
     use ombre_tests::poll::eventually;
     use ombre_tests::postgres::Postgres;
     use ombre_tests::release::LONG;
     use ombre_tests::test_ca::TestCa;
     use serde_json::json;
 
-    use crate::kubernetes::node::site::{CANDIDATE, CHART, CONTROLLER, Site};
+    use crate::kubernetes::node::site::{
+        CANDIDATE, CHART, CONNECTIONS, CONTROLLER, PACE, Site, USERS, loses_nothing,
+    };
 
     const PROGRESSING: &str = r#""phase":"Progressing""#;
 
@@ -70,6 +74,7 @@ mod long {
             let mut site = Site::prepare(node, "").await?;
             let _database = use_database(&mut site).await?;
             site.spec["rollout"]["within"] = json!("10m");
+            site.values["access"] = json!({ "public": ["metrics", "readyz"] });
             site.install(CHART).await?;
             let _load = site.load().await?;
             site.set_image("v2").await?;
@@ -107,6 +112,29 @@ mod long {
             site.shows(PROGRESSING).await?;
             node.shell(&emergency_rollback()?).await?;
             site.shows("(WHY)").await.map(drop)
+        })
+        .await
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn no_read_is_lost_to_a_build_that_fails_a_tenth() -> Result<()> {
+        Node::run(async |node| {
+            let site = Site::start(node, "").await?;
+            let metrics = node.service("ombre", "ombre", 8600).await?;
+            let metrics = http::client()?.get(format!("http://{metrics}/metrics"));
+            ensure!(metrics.send().await?.status() == 401);
+
+            let read = |user: u32| Ask::get("/orders").header("x-user-id", user.to_string());
+            let reads = (0..USERS).map(|user| Shot::new("read", read(user), None));
+            let reads = Load::start(site.gateway().await?, CONNECTIONS, PACE, reads.collect())?;
+            let _writes = site.load().await?;
+            let arguments = r#"{ name: app, image: "checkout:v2", args: [--listen=0.0.0.0:8080, --version=v2, --fail=0.1] }"#;
+            let patch = format!("spec: {{ template: {{ spec: {{ containers: [{arguments}] }} }} }}");
+            node.shell(&format!("kubectl -n shop patch deployment/checkout -p '{patch}'")).await?;
+            site.shows(r#""phase":"FailedBack""#).await?;
+            let report = loses_nothing(reads).await?;
+            ensure!(report.versions.contains_key("v2"), "{report:?}");
+            Ok(())
         })
         .await
     }

@@ -168,7 +168,21 @@ mod long {
             let (took, lost) = (ready.elapsed(), self.lost(begun));
             println!("the fix has all users after {took:?}, and the crash has lost {lost:?}");
             ensure!(took < Duration::from_secs(60) && lost[..2] == [0, 0]);
-            self.run("ombre wait shop/checkout-v2").await.map(drop)
+
+            self.shows("checkout-v2", r#""phase":"Promoted""#).await?;
+            let promoted = Instant::now();
+            self.run("ombre wait shop/checkout-v2").await?;
+            // Requests return to the Deployment only at the end of the release.
+            let finished = Instant::now();
+            eventually(LONG, "v2 has had more requests", async || {
+                ensure!(self.clients[2].since(finished).len() >= 20);
+                Ok(())
+            })
+            .await?;
+            let answers = self.clients[2].since(promoted);
+            let moved = answers.iter().filter(|it| it.is_from(OLD)).count();
+            ensure!(moved == 0, "{moved} requests for v2 have reached v1");
+            Ok(())
         }
 
         async fn retire_v1(&self) -> Result<()> {

@@ -18,7 +18,7 @@ use crate::settings::Hold;
 use crate::testing::{World, key, settings};
 use crate::track::{Build, Track};
 use crate::workload::resources::{DEPLOYMENT, annotation};
-use crate::workload::{Claims, Inputs, Operator, Pass, Provisional, Traffic, Verdict};
+use crate::workload::{Claims, Inputs, Operator, Pass, Provisional, StablePods, Traffic, Verdict};
 
 pub(super) const WORKLOAD: &str = "workload: { deployment: checkout, service: { name: checkout, port: 80 }, drain: 2s }, versions: ~, default: ~, rollout: { weight: 25 }";
 pub(super) const ROUND: [Event; 6] = [
@@ -66,6 +66,7 @@ pub(super) struct Simulation {
     /// Whether a candidate may end while no stable pod is ready.
     pub(super) may_strand_users: bool,
     pub(super) provisional: Option<Provisional>,
+    pub(super) stable_pods: StablePods,
     seen: MeshObjects,
     operator: Operator,
     claims: Claims,
@@ -85,6 +86,7 @@ impl Simulation {
             served: Share::ZERO,
             writes: 0,
             provisional: None,
+            stable_pods: StablePods::default(),
             may_strand_users: false,
             seen: MeshObjects::new(),
             operator: operator(hold),
@@ -193,6 +195,7 @@ impl Simulation {
             objects: &self.seen,
             claims: &self.claims,
             traffic: &traffic,
+            stable: &|_| Some(self.stable_pods),
             published,
             applied,
             now: self.now,

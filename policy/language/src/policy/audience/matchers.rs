@@ -1,14 +1,13 @@
 //! Compiles the lists and regexes of conditions. Services that name the same file or regex share one matcher.
 
 use std::collections::HashMap;
-use std::net::IpAddr;
 use std::sync::Arc;
 
-use ipnet::IpNet;
 use ombre_plan::targeting::{AddressRange, AddressSet, Matcher, Test, ValueSet};
 
 use crate::id_list::{Doubts, ids};
 use crate::pattern;
+use crate::policy::names::network;
 use crate::raw::Hint;
 use crate::report::Field;
 use crate::source::Files;
@@ -250,25 +249,5 @@ fn lines(text: &str, kind: ValueKind) -> Result<(Vec<&str>, Doubts), String> {
 }
 
 fn range(text: &str) -> Result<AddressRange, String> {
-    let network = text.parse::<IpNet>().ok();
-    // Some parsers read `010` as octal and others as decimal. The standard library refuses it.
-    let address = text
-        .split('/')
-        .next()
-        .and_then(|it| it.parse::<IpAddr>().ok());
-    let network = address.and_then(|address| match text.contains('/') {
-        true => network,
-        false => Some(address.into()),
-    });
-    match network {
-        None => Err(format!(
-            "`{text}` is not an address or a range: write it like `203.0.113.7`, `203.0.113.0/24` or `2001:db8::/32`"
-        )),
-        Some(network) if network.trunc() != network => Err(format!(
-            "`{text}` has bits beyond its prefix: write `{}` for the range, or `{}` for the one address",
-            network.trunc(),
-            network.addr()
-        )),
-        Some(network) => Ok(AddressRange::new(network.network(), network.broadcast())),
-    }
+    network(text).map(|it| AddressRange::new(it.network(), it.broadcast()))
 }

@@ -15,6 +15,8 @@ pub struct CircuitBreakers {
     pub pending: u32,
     /// Concurrent requests, at least 1.
     pub requests: u32,
+    /// Open WebSockets and event streams, at least 1. The other limits do not count them.
+    pub streams: u32,
 }
 
 /// When to eject a host for some time.
@@ -38,6 +40,7 @@ impl CircuitBreakers {
             connections: at.count("connections", raw.connections, 1024),
             pending: at.count("pending", raw.pending, 1024),
             requests: at.count("requests", raw.requests, 4096),
+            streams: at.count("streams", raw.streams, 16_384),
         }
     }
 }

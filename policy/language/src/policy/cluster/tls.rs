@@ -6,6 +6,20 @@ use crate::policy::names::check_file;
 use crate::raw::RawUpstreamTls;
 use crate::report::Field;
 
+/// The signatures that an Envoy must accept from a server: its own defaults, and Ed25519.
+pub const SIGNATURE_ALGORITHMS: [&str; 10] = [
+    "ecdsa_secp256r1_sha256",
+    "rsa_pss_rsae_sha256",
+    "rsa_pkcs1_sha256",
+    "ecdsa_secp384r1_sha384",
+    "rsa_pss_rsae_sha384",
+    "rsa_pkcs1_sha384",
+    "rsa_pss_rsae_sha512",
+    "rsa_pkcs1_sha512",
+    "rsa_pkcs1_sha1",
+    "ed25519",
+];
+
 /// TLS to the hosts, whose certificates are always verified. The files are on Envoy's machine.
 #[derive(Clone, Debug, PartialEq)]
 pub struct UpstreamTls {
