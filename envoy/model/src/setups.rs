@@ -54,7 +54,7 @@ pub const FEATURES: &[Feature] = &[
     row("A crashed filter is", ["bypassed", "bypassed", "reloaded", "reloaded", "bypassed", "bypassed"], "a panic affects one request"),
     row("Color source `tag`", ["after `ombre init`", "after `ombre init`", YES, NO, "clients can set it", "clients can set it"], ""),
     row("`claim` conditions", [YES, YES, YES, NO, "not tested", "not tested"], "with a filter that copies them"),
-    row("Retries, `CONNECT`, trusted proxies", [YES, YES, YES, NO, YES, YES], ""),
+    row("Retries, `CONNECT`, the PROXY protocol", [YES, YES, YES, NO, YES, YES], ""),
     row("[Local breaker](../releasing/rescue.md)", [YES, YES, YES, YES, YES, YES], "not on Envoy 1.38"),
     row("[Rescue](../releasing/rescue.md)", ["with `bind`", NO, NO, YES, NO, NO], "not on Envoy 1.38"),
     row("Shadow steps", ["with a mirror policy", "with a mirror policy", "with a mirror policy", YES, NO, NO], ""),

@@ -227,3 +227,58 @@ fn status_names_all_standing_changes_and_its_event_fits() {
     let event = status.event(&Status::default()).unwrap();
     assert_eq!(event.note.len(), LONGEST_NOTE);
 }
+
+/// The status of a workload whose report has this verdict.
+fn of_workload(before: &Status, verdict: (Outlook, &str), observed: Observed) -> Status {
+    let mut world = World::new("istio");
+    world.apply("workload: { deployment: checkout, service: { name: checkout, port: 80 } }, versions: ~, default: ~");
+    let report = Report {
+        verdict: Some((verdict.0, verdict.1.to_owned(), "its pods".to_owned())),
+        ..Report::default()
+    };
+    let observed = Observed {
+        workload: Some(report),
+        ..observed
+    };
+    let desired = world.settle();
+    let standing = &desired.standings[&key()];
+    let next = before.after(&key(), standing, &world.objects, &observed, "now");
+    next.unwrap()
+}
+
+#[test]
+fn release_becomes_ready_only_when_the_proxies_have_it() {
+    let stable = (Outlook::Ready, "Stable");
+    let late = Observed {
+        awaits_proxies: true,
+        ..Observed::default()
+    };
+    let waiting = of_workload(&Status::default(), stable, late.clone());
+    assert_eq!(
+        summary(&waiting),
+        "Stable Accepted+Reconciling Propagating -"
+    );
+    let ready = of_workload(&waiting, stable, Observed::default());
+    assert_eq!(summary(&ready), "Stable Accepted+Ready Stable -");
+    assert_eq!(of_workload(&ready, stable, late), ready);
+}
+
+#[test]
+fn member_without_pods_is_ready_while_it_has_failed_over() {
+    let (new, down) = (Status::default(), (Outlook::Reconciling, UNAVAILABLE));
+    let alone = of_workload(&new, down, Observed::default());
+    assert_eq!(summary(&alone), "Stable Accepted+Reconciling Unavailable -");
+    let moved = Observed {
+        failover: Some("v2 has failed".to_owned()),
+        ..Observed::default()
+    };
+    let moved = of_workload(&new, down, moved);
+    assert_eq!(
+        summary(&moved),
+        "Stable Accepted+Ready+FailedOver FailedOver -"
+    );
+    assert_eq!(
+        moved.condition("Ready").unwrap().message,
+        "its pods; v2 has failed"
+    );
+}
