@@ -376,6 +376,21 @@ fn lost_entries_that_few_users_see_stay_unnamed() {
     assert_eq!(api.names, [""; 0]);
 }
 
+#[test]
+fn key_that_only_one_user_gets_stays_unnamed() {
+    let accounts: Orders = |side, _, _| match side {
+        0 => json!({ "accounts": { "other": 1 } }),
+        _ => json!({ "accounts": { "other": 1, "own": 1 } }),
+    };
+    for (users, names) in [(1.0, &[][..]), (500.0, &["own"])] {
+        let mut api = with_orders(accounts, 20.0);
+        api.users = users;
+        assert_eq!(api.release(), RolledBack, "{users}");
+        api.names.dedup();
+        assert_eq!(api.names, names);
+    }
+}
+
 fn set_caller(run: &mut Run, caller: Option<&str>) {
     let fleet = &mut run.site.fleet;
     fleet.know_failing_callers(|_| caller.map(str::to_owned));

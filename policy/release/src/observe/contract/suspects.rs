@@ -37,6 +37,10 @@ const RARE_CODES: f64 = 0.25;
 /// An endpoint is open if the candidate refuses at most this fraction of the users that the stable build does. One of
 /// several checks may be left, such as that of a token's signature.
 const REMAINING_REFUSALS: f64 = 0.2;
+/// A key is named only if this many users have got it from the stable build. One that a single user gets may be that
+/// user's name, and an optional one that of a friend.
+const NAMING_USERS: u64 = 2;
+const OPTIONAL_NAMING_USERS: u64 = 8;
 /// From this number on, the lost keys of an object may be the entries of a map.
 const MANY_SIBLINGS: usize = 3;
 
@@ -130,7 +134,7 @@ impl Suspects {
                 true => &blank,
                 false => &broken,
             };
-            suspect.may_be_named = suspect.anchor.is_none_or(|(object, _)| {
+            suspect.may_be_named &= suspect.anchor.is_none_or(|(object, _)| {
                 let mut siblings = anchors.range((object, 0)..=(object, u32::MAX));
                 siblings.nth(MANY_SIBLINGS - 1).is_none()
             });
@@ -345,6 +349,15 @@ fn is_opened(refused: Sides<Count>, otherwise: Sides<Count>, reach: Reach) -> bo
     new <= remaining * old && otherwise.stable.ratio() < otherwise.candidate.ratio() + old / 2.0
 }
 
+/// Whether so many users have got a key that it belongs to none of them.
+fn is_common(lacking: Count) -> bool {
+    let fewest = match lacking.ratio() <= BLIP {
+        true => NAMING_USERS,
+        false => OPTIONAL_NAMING_USERS,
+    };
+    lacking.trials.saturating_sub(lacking.hits) >= fewest
+}
+
 fn anchor(node: &Node, outline: &Outline) -> Option<Anchor> {
     let last = outline.last_key(node)?;
     match last.field.step {
@@ -362,7 +375,7 @@ impl Suspect {
         Self {
             anchor: anchor(subject, outline),
             is_content: matches!(subject.field.step, Step::Element | Step::Entry),
-            may_be_named: false,
+            may_be_named: symptom == Symptom::Failure || is_common(tested.users.stable),
             ..Self::of_whole(symptom, tested)
         }
     }
