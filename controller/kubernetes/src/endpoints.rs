@@ -78,7 +78,7 @@ impl Directory {
     }
 
     /// The addresses of the ready pods, by cluster. A cluster that is left out keeps the hosts that the policy gives it.
-    /// While the API server is away, the last known pods stay, as they do in kube-proxy.
+    /// While the API server is away, these are the last known pods.
     pub fn pods(&self, clusters: &ServiceClusters) -> BTreeMap<String, Vec<SocketAddr>> {
         let Some(all) = &self.slices.items else {
             return BTreeMap::new();

@@ -25,6 +25,7 @@ use prost::Message;
 
 use crate::node::{Node, NodeFilter};
 use crate::snapshot::{Resource, Revisions, Snapshot, Type};
+pub use pods::POD_LIFETIME;
 
 /// Where an Envoy gets ombre.wasm.
 #[derive(Clone, Debug)]
@@ -84,6 +85,9 @@ pub fn of(
     for cluster in policy.clusters() {
         let message = cluster::message(cluster);
         insert(&mut snapshot, Type::Cluster, &cluster.name, &message);
+        if let Some(twin) = cluster::for_upgrades(cluster) {
+            insert(&mut snapshot, Type::Cluster, &twin.name, &twin);
+        }
         if let Hosts::Endpoints(endpoints) = &cluster.hosts {
             let message = endpoint::message(&cluster.name, endpoints);
             insert(&mut snapshot, Type::Endpoint, &cluster.name, &message);
@@ -105,11 +109,13 @@ pub fn of(
     snapshot
 }
 
-/// A snapshot of this policy in which some clusters balance over pods, which are given by cluster.
+/// A snapshot of this policy in which some clusters balance over pods, which are given by cluster. Envoy forgets them
+/// after [`POD_LIFETIME`], unless the number of `renewals` has risen by one.
 pub fn with_pods(
     snapshot: &Snapshot,
     policy: &Policy,
     pods: &BTreeMap<String, Vec<SocketAddr>>,
+    renewals: u64,
 ) -> Snapshot {
     let routes = snapshot.of(Type::Route).values();
     let mut snapshot = snapshot.clone();
@@ -119,14 +125,11 @@ pub fn with_pods(
     }
     for cluster in policy.clusters() {
         if let Some(own) = pods.get(&cluster.name) {
-            let endpoints = pods::endpoints(cluster, own);
-            insert(
-                &mut snapshot,
-                Type::Cluster,
-                &cluster.name,
-                &pods::cluster(cluster),
-            );
-            insert(&mut snapshot, Type::Endpoint, &cluster.name, &endpoints);
+            for message in pods::clusters(cluster) {
+                insert(&mut snapshot, Type::Cluster, &message.name, &message);
+            }
+            let list = pods::endpoints(cluster, own, renewals);
+            insert(&mut snapshot, Type::Endpoint, &list.cluster_name, &list);
         }
     }
     for pair in policy.needs().flat_map(|needs| needs.rescues) {
@@ -138,9 +141,8 @@ pub fn with_pods(
         let stand_ins =
             members.filter_map(|it| Some((it.name.as_str(), pods::through_service(it)?)));
         let stand_ins = BTreeMap::from_iter(stand_ins);
-        let composites = rescue::composites_with(&pair, |it| Some(stand_ins.get(it)?.name.clone()));
-        for message in stand_ins.values().chain(&composites) {
-            insert(&mut snapshot, Type::Cluster, &message.name, message);
+        for message in rescue::composites_with(&pair, |it| stand_ins.get(it).cloned()) {
+            insert(&mut snapshot, Type::Cluster, &message.name, &message);
         }
     }
     snapshot

@@ -13,6 +13,8 @@ pub const LAST_KNOWN_PATH: &str = "/v1/delivery/last-known";
 /// Follows the secret in the keys of a route with a mark. A filter that does not read the mark writes no such key, so
 /// the route's requests stay with its own cluster.
 pub const MARKED_SUFFIX: &str = "+api";
+/// Precedes the name of an HTTP/2 cluster in that of its twin for WebSockets, which speaks HTTP/1.1.
+pub const UPGRADES_PREFIX: &str = "ombre_upgrades_";
 /// The fewest characters of a secret.
 pub const SHORTEST_SECRET: usize = 16;
 

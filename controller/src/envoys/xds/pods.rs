@@ -15,7 +15,7 @@ use ombre_xds::node::Node;
 use ombre_xds::resources::{self, NodeGroup};
 use ombre_xds::snapshot::Snapshot;
 use tokio::sync::watch;
-use tokio::time::{Instant, sleep_until, timeout};
+use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 use tokio_util::task::AbortOnDropHandle;
 use tracing::{info, warn};
 
@@ -26,6 +26,8 @@ use crate::policies::publish::ActivePolicy;
 const FIRST_LIST_TIMEOUT: Duration = Duration::from_secs(15);
 /// In a large cluster some pod always changes. Changes within this time share an update.
 const MIN_INTERVAL: Duration = Duration::from_millis(200);
+/// An Envoy can miss two renewals of its pods.
+const RENEWAL: Duration = Duration::from_millis(resources::POD_LIFETIME.get() / 3);
 
 /// Follows the pods. Every controller has one, because followers serve Envoys too.
 pub(crate) struct PodWatch {
@@ -35,6 +37,8 @@ pub(crate) struct PodWatch {
     balances_over_pods: bool,
     clusters: ServiceClusters,
     next_update: Instant,
+    next_renewal: Instant,
+    renewals: u64,
     is_failing: bool,
     _mirror: AbortOnDropHandle<()>,
 }
@@ -43,6 +47,7 @@ pub(crate) struct PodWatch {
 #[derive(Default, PartialEq, Eq)]
 pub(super) struct Pods {
     by_cluster: BTreeMap<String, Vec<SocketAddr>>,
+    renewals: u64,
     /// The chart's gateway has its Service as `node.cluster`, and its pod as `node.id`.
     terminating: BTreeSet<(String, String)>,
 }
@@ -65,6 +70,8 @@ impl PodWatch {
             balances_over_pods: settings.balances_over_pods(),
             clusters: ServiceClusters::default(),
             next_update: Instant::now(),
+            next_renewal: Instant::now(),
+            renewals: 0,
             is_failing: false,
             _mirror: AbortOnDropHandle::new(tokio::spawn(client.clone().mirror(subscribers))),
         }
@@ -75,10 +82,11 @@ impl PodWatch {
         drop(timeout(FIRST_LIST_TIMEOUT, answered).await);
     }
 
-    /// Returns when the pods may have changed. Cancellation loses no change.
+    /// Returns when the pods may have changed, or are due for renewal. Cancellation loses no change.
     pub(super) async fn changed(&mut self) -> Option<()> {
         sleep_until(self.next_update).await;
-        self.directory.changed().await.ok()
+        let changed = timeout_at(self.next_renewal, self.directory.changed()).await;
+        changed.map_or(Some(()), Result::ok)
     }
 
     pub(super) fn follow_policy(&mut self, policy: &ActivePolicy) {
@@ -103,8 +111,14 @@ impl PodWatch {
             (true, None) => info!("the gateway's endpoints are up to date again"),
             (false, None) | (true, Some(_)) => {}
         }
+        if Instant::now() >= self.next_renewal {
+            self.next_renewal = Instant::now() + RENEWAL;
+            // A list that may be outdated expires.
+            self.renewals += u64::from(self.balances_over_pods && !self.is_failing);
+        }
         Pods {
             by_cluster: directory.pods(&self.clusters),
+            renewals: self.renewals,
             terminating: directory.terminating(&self.namespace),
         }
     }
@@ -132,15 +146,16 @@ impl PodOverlay {
     ) -> Arc<Snapshot> {
         let Pods {
             by_cluster,
+            renewals,
             terminating,
         } = &self.pods;
         let snapshot = if by_cluster.is_empty() {
             base
         } else {
             let made = self.made.entry(NodeGroup::of(policy, node));
-            Arc::clone(
-                made.or_insert_with(|| Arc::new(resources::with_pods(&base, policy, by_cluster))),
-            )
+            Arc::clone(made.or_insert_with(|| {
+                Arc::new(resources::with_pods(&base, policy, by_cluster, *renewals))
+            }))
         };
         if terminating.contains(&(node.cluster().to_owned(), node.id().to_owned())) {
             Arc::new(resources::draining(&snapshot))

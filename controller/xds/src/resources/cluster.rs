@@ -3,7 +3,8 @@
 use std::collections::HashMap;
 
 use envoy_types::pb::envoy::config::cluster::v3::cluster::{
-    ClusterDiscoveryType, DiscoveryType, DnsLookupFamily, EdsClusterConfig,
+    ClusterDiscoveryType, CustomClusterType, DiscoveryType, DnsLookupFamily, EdsClusterConfig,
+    LbPolicy,
 };
 use envoy_types::pb::envoy::config::cluster::v3::circuit_breakers::Thresholds;
 use envoy_types::pb::envoy::config::cluster::v3::{
@@ -11,6 +12,7 @@ use envoy_types::pb::envoy::config::cluster::v3::{
 };
 use envoy_types::pb::envoy::config::core::v3::Http1ProtocolOptions;
 use envoy_types::pb::envoy::config::route::v3::RetryPolicy;
+use envoy_types::pb::envoy::extensions::clusters::aggregate::v3::ClusterConfig;
 use envoy_types::pb::envoy::extensions::upstreams::http::v3::HttpProtocolOptions;
 use envoy_types::pb::envoy::extensions::upstreams::http::v3::http_protocol_options::explicit_http_config::ProtocolConfig;
 use envoy_types::pb::envoy::extensions::upstreams::http::v3::http_protocol_options::{
@@ -20,6 +22,7 @@ use envoy_types::pb::google::protobuf::Any;
 use envoy_types::util::pack_any;
 use ombre_language::policy;
 use ombre_language::policy::{Cluster, Hosts};
+use ombre_plan::routing::UPGRADES_PREFIX;
 
 use super::proto::{
     CONNECTION_BUFFER, NO_LIMIT, STREAMS, ads, duration, flag, http2_windows, number,
@@ -62,21 +65,68 @@ pub(super) fn message(cluster: &Cluster) -> Message {
     }
 }
 
-/// The same cluster with this retry policy, and always with endpoints from EDS.
-pub(super) fn retrying(cluster: &Cluster, retry_policy: RetryPolicy) -> Message {
+/// The same cluster with endpoints from EDS in any case.
+pub(super) fn by_eds(cluster: &Cluster) -> Message {
+    Message {
+        cluster_discovery_type: Some(ClusterDiscoveryType::Type(DiscoveryType::Eds.into())),
+        eds_cluster_config: Some(eds()),
+        load_assignment: None,
+        ..message(cluster)
+    }
+}
+
+/// A second cluster with the same hosts, which it contains, and does not probe again.
+pub(super) fn unprobed(name: String, cluster: &Cluster) -> Message {
+    let mut message = message(cluster);
+    if let Hosts::Endpoints(endpoints) = &cluster.hosts {
+        message.cluster_discovery_type = None;
+        message.eds_cluster_config = None;
+        message.load_assignment = Some(endpoint::message(&name, endpoints));
+    }
+    Message {
+        name,
+        health_checks: Vec::new(),
+        outlier_detection: None,
+        ..message
+    }
+}
+
+/// The twin of an HTTP/2 cluster for WebSockets. Few servers accept those over HTTP/2.
+pub(super) fn for_upgrades(cluster: &Cluster) -> Option<Message> {
+    let mut plain = cluster.http2.then(|| cluster.clone())?;
+    plain.http2 = false;
+    let twin = unprobed([UPGRADES_PREFIX, &cluster.name].concat(), &plain);
+    Some(Message {
+        outlier_detection: cluster.outlier_detection.as_ref().map(outlier_detection),
+        ..twin
+    })
+}
+
+/// Stands for a cluster, and uses the first of its `members` that has a healthy host.
+pub(super) fn aggregate(
+    cluster: &Cluster,
+    members: Vec<String>,
+    retry_policy: RetryPolicy,
+) -> Message {
     let mut breakers = circuit_breakers(&cluster.circuit_breakers);
     // By default, only three requests could be retried at a time.
     for thresholds in &mut breakers.thresholds {
         thresholds.max_retries = thresholds.max_requests;
     }
-    let options = http_options(cluster, Some(retry_policy));
+    let kind = CustomClusterType {
+        name: "envoy.clusters.aggregate".to_owned(),
+        typed_config: Some(pack_any(ClusterConfig { clusters: members })),
+    };
     Message {
-        cluster_discovery_type: Some(ClusterDiscoveryType::Type(DiscoveryType::Eds.into())),
-        eds_cluster_config: Some(eds()),
-        load_assignment: None,
+        name: cluster.name.clone(),
+        cluster_discovery_type: Some(ClusterDiscoveryType::ClusterType(kind)),
+        lb_policy: LbPolicy::ClusterProvided.into(),
         circuit_breakers: Some(breakers),
-        typed_extension_protocol_options: HashMap::from([options]),
-        ..message(cluster)
+        typed_extension_protocol_options: HashMap::from([http_options(
+            cluster,
+            Some(retry_policy),
+        )]),
+        ..Message::default()
     }
 }
 

@@ -27,15 +27,15 @@ pub(super) fn with_fallback(
     fallback: &[Endpoint],
 ) -> ClusterLoadAssignment {
     let mut message = assignment(cluster, hosts.iter().map(address).map(host).collect());
+    message.policy = Some(Policy {
+        overprovisioning_factor: number(ONE_HOST_SUFFICES),
+        ..Policy::default()
+    });
     if !fallback.is_empty() {
         message.endpoints.push(LocalityLbEndpoints {
             lb_endpoints: fallback.iter().map(endpoint).collect(),
             priority: 1,
             ..LocalityLbEndpoints::default()
-        });
-        message.policy = Some(Policy {
-            overprovisioning_factor: number(ONE_HOST_SUFFICES),
-            ..Policy::default()
         });
     }
     message

@@ -1,8 +1,10 @@
 //! What changes for a cluster that balances over the pods of a Kubernetes Service.
 //!
-//! Envoy's list of pods is outdated for a moment after each change, and for as long as the controller is away. So the
-//! policy's own address, the Service's ClusterIP, stays in the cluster with a lower priority. It gets the requests that could
-//! not reach their pod, and all of them once the listed pods fail their health checks.
+//! Envoy's list of pods is outdated for a moment after each change. So the policy's own address, the Service's ClusterIP,
+//! stays in the list with a lower priority, and gets the requests that could not reach their pod.
+//!
+//! While the controller is away, a listed address may go to a pod of another service. So the list expires, and the cluster
+//! that routes name is an aggregate of it and of the Service's address.
 
 use std::net::SocketAddr;
 
@@ -17,9 +19,9 @@ use envoy_types::pb::envoy::extensions::retry::priority::previous_priorities::v3
 use envoy_types::pb::google::protobuf::UInt64Value;
 use envoy_types::util::pack_any;
 use ombre_language::policy::{Cluster, Hosts};
-use ombre_plan::protection::RescuePair;
+use ombre_release::duration::Millis;
 
-use super::proto::number;
+use super::proto::{duration, number};
 use super::{cluster, endpoint};
 
 /// After neither of these has the application seen the request, so writes are retried too.
@@ -31,35 +33,55 @@ const REDRAWS: i64 = 5;
 /// Envoy retries a request only while it has its whole body, and would otherwise keep just one connection buffer of it.
 /// It keeps this much of every upload until the response begins: 200 of them fit into the chart's memory request.
 const RETRIED_BODY_BYTES: u64 = 256 << 10;
+/// A list of pods expires unless it is renewed within this time.
+pub const POD_LIFETIME: Millis = Millis::from_secs(30);
 
-pub(super) fn cluster(cluster: &Cluster) -> Message {
-    cluster::retrying(cluster, retry_policy())
-}
-
-pub(super) fn endpoints(cluster: &Cluster, pods: &[SocketAddr]) -> ClusterLoadAssignment {
-    let fallback = match &cluster.hosts {
-        Hosts::Endpoints(endpoints) => endpoints.as_slice(),
-        Hosts::Dns { .. } => &[],
+/// The aggregate and its members. Their names begin with `_`, so that Envoy adds them before the aggregate.
+pub(super) fn clusters(cluster: &Cluster) -> [Message; 3] {
+    let pods = Message {
+        name: list_name(cluster),
+        // An aggregate counts only responses. This way, all statistics keep the policy's name.
+        alt_stat_name: cluster.name.clone(),
+        ..cluster::by_eds(cluster)
     };
-    endpoint::with_fallback(&cluster.name, pods, fallback)
+    let service = cluster::unprobed(service_name(cluster), cluster);
+    let members = vec![pods.name.clone(), service.name.clone()];
+    [
+        pods,
+        service,
+        cluster::aggregate(cluster, members, retry_policy()),
+    ]
 }
 
-/// A cluster of the ClusterIP alone, for rescues: their composite cluster ignores the retry policy of its members, so a pod
+/// Envoy restarts the timer only for a list that differs, so the timeout alternates with the `renewals`.
+pub(super) fn endpoints(
+    cluster: &Cluster,
+    pods: &[SocketAddr],
+    renewals: u64,
+) -> ClusterLoadAssignment {
+    let (fallback, has_address) = match &cluster.hosts {
+        Hosts::Endpoints(endpoints) => (endpoints.as_slice(), true),
+        Hosts::Dns { host, .. } => (&[][..], !host.ends_with(".invalid")),
+    };
+    let mut list = endpoint::with_fallback(&list_name(cluster), pods, fallback);
+    let lifetime = POD_LIFETIME.saturating_add(Millis::new(renewals % 2));
+    list.policy.get_or_insert_default().endpoint_stale_after =
+        has_address.then(|| duration(lifetime));
+    list
+}
+
+/// The cluster of the ClusterIP alone, for rescues: their composite cluster ignores the retry policy of its members, so a pod
 /// that is gone would use up an attempt. `None` for a headless Service.
-pub(super) fn through_service(cluster: &Cluster) -> Option<Message> {
-    let Hosts::Endpoints(endpoints) = &cluster.hosts else {
-        return None;
-    };
-    let name = format!("{}{}_service", RescuePair::PREFIX, cluster.name);
-    Some(Message {
-        cluster_discovery_type: None,
-        eds_cluster_config: None,
-        load_assignment: Some(endpoint::message(&name, endpoints)),
-        health_checks: Vec::new(),
-        outlier_detection: None,
-        name,
-        ..cluster::message(cluster)
-    })
+pub(super) fn through_service(cluster: &Cluster) -> Option<String> {
+    matches!(cluster.hosts, Hosts::Endpoints(_)).then(|| service_name(cluster))
+}
+
+fn list_name(cluster: &Cluster) -> String {
+    format!("_ombre_pods_{}", cluster.name)
+}
+
+fn service_name(cluster: &Cluster) -> String {
+    format!("_ombre_service_{}", cluster.name)
 }
 
 pub(super) fn keep_bodies(routes: &mut RouteConfiguration) {

@@ -17,6 +17,7 @@ use envoy_types::pb::envoy::config::route::v3::{
 };
 use envoy_types::pb::envoy::r#type::matcher::v3::string_matcher::MatchPattern;
 use ombre_language::policy::{CohortLabel, Listener, Peers, Policy, RouteStatistic, RouteTimeout};
+use ombre_plan::routing::UPGRADES_PREFIX;
 use ombre_release::duration::Millis;
 
 use super::proto::{CLUSTER_HEADER, duration, exactly, matcher};
@@ -29,11 +30,15 @@ pub(super) struct Services<'p> {
     critical: Vec<RouteStatistic>,
     timeouts: Vec<&'p RouteTimeout>,
     has_shadows: bool,
+    /// The clusters that speak HTTP/2.
+    http2: Vec<&'p str>,
 }
 
 impl<'p> Services<'p> {
     pub(super) fn of(policy: &'p Policy) -> Self {
+        let http2 = policy.clusters().iter().filter(|it| it.http2);
         Self {
+            http2: http2.map(|it| it.name.as_str()).collect(),
             cohorts: policy.cohorts(),
             critical: policy.route_statistics(),
             timeouts: policy.route_timeouts(),
@@ -70,12 +75,16 @@ pub(super) fn message(listener: &Listener, services: &Services<'_>) -> RouteConf
     if services.has_shadows {
         routes.iter_mut().for_each(copy_to_shadow);
     }
+    // Envoy tries routes in order, so those of upgrades come last.
+    let twins = twin_routes(listener, services);
+    let upgrades = twins.iter().chain(&routes).map(streams::for_upgrades);
+    let requests = routes.iter().flat_map(streams::for_requests);
     RouteConfiguration {
         name: listener.name.clone(),
         virtual_hosts: vec![VirtualHost {
             name: "all".to_owned(),
             domains: vec!["*".to_owned()],
-            routes: routes.into_iter().flat_map(streams::with_copies).collect(),
+            routes: requests.chain(upgrades).collect(),
             virtual_clusters: services.cohorts.iter().map(virtual_cluster).collect(),
             ..VirtualHost::default()
         }],
@@ -83,6 +92,23 @@ pub(super) fn message(listener: &Listener, services: &Services<'_>) -> RouteConf
         response_headers_to_add: response_headers(),
         ..RouteConfiguration::default()
     }
+}
+
+/// The routes to the HTTP/1.1 twins of HTTP/2 clusters.
+fn twin_routes(listener: &Listener, services: &Services<'_>) -> Vec<Route> {
+    let decided = services
+        .http2
+        .iter()
+        .map(|it| ("decided", equals(CLUSTER_HEADER, it), it));
+    let default = services
+        .http2
+        .iter()
+        .find(|it| **it == listener.default_cluster);
+    let default = default.map(|it| ("default", absent(CLUSTER_HEADER), it));
+    Vec::from_iter(decided.chain(default).map(|(name, header, cluster)| {
+        let twin = ClusterSpecifier::Cluster([UPGRADES_PREFIX, cluster].concat());
+        route(name, vec![header], twin, listener.timeout)
+    }))
 }
 
 fn route(
@@ -136,6 +162,10 @@ fn no_preflight() -> HeaderMatcher {
 
 fn present(name: &str) -> HeaderMatcher {
     header(name, HeaderMatchSpecifier::PresentMatch(true))
+}
+
+fn absent(name: &str) -> HeaderMatcher {
+    header(name, HeaderMatchSpecifier::PresentMatch(false))
 }
 
 fn equals(name: &str, text: &str) -> HeaderMatcher {

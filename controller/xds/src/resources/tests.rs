@@ -166,11 +166,12 @@ fn pods_come_before_the_cluster_ip_and_replace_dns() {
     let pod = vec!["10.1.0.7:80".parse().unwrap()];
     let pods = ["plain", "dns"].map(|cluster| (cluster.to_owned(), pod.clone()));
     let (before, policy) = (snapshot(), policy());
-    let after = super::with_pods(&before, &policy, &pods.into());
+    let after = super::with_pods(&before, &policy, &pods.clone().into(), 0);
     for (name, expected) in [
         ("plain", &[(0, "10.1.0.7"), (1, "10.0.0.1")][..]),
         ("dns", &[(0, "10.1.0.7")]),
     ] {
+        let name = &format!("_ombre_pods_{name}");
         let cluster = Cluster::decode(after.of(Type::Cluster)[name].body()).unwrap();
         assert!(cluster.eds_cluster_config.is_some() && cluster.load_assignment.is_none());
         let assignment = ClusterLoadAssignment::decode(after.of(Type::Endpoint)[name].body());
@@ -192,9 +193,12 @@ fn pods_come_before_the_cluster_ip_and_replace_dns() {
     );
     assert_eq!(after.of(Type::Extension), before.of(Type::Extension));
 
+    let renewed = super::with_pods(&before, &policy, &pods.into(), 1);
+    assert_ne!(renewed.of(Type::Endpoint), after.of(Type::Endpoint));
+
     // A cluster that changed with its pods would lose its connections.
     let others = ["plain", "dns"].map(|cluster| (cluster.to_owned(), Vec::new()));
-    let emptied = super::with_pods(&before, &policy, &others.into());
+    let emptied = super::with_pods(&before, &policy, &others.into(), 1);
     assert_eq!(emptied.of(Type::Cluster), after.of(Type::Cluster));
 }
 
@@ -202,7 +206,10 @@ fn pods_come_before_the_cluster_ip_and_replace_dns() {
 fn snapshot_has_one_resource_per_type() {
     let snapshot = snapshot();
     for (kind, expected) in [
-        (Type::Cluster, &["dns", "full", "plain"][..]),
+        (
+            Type::Cluster,
+            &["dns", "full", "ombre_upgrades_full", "plain"][..],
+        ),
         (Type::Endpoint, &["full", "plain"]),
         (Type::Extension, &["ombre"]),
         (Type::Listener, &["all", "open", "tls"]),
@@ -452,12 +459,24 @@ fn routes_use_filter_choice_or_default_cluster() {
         assert_eq!(routes.name, listener);
         let host = &routes.virtual_hosts[0];
         assert_eq!(host.domains, ["*"]);
-        // The last of each four is for ordinary requests.
-        let ordinary = || host.routes.iter().skip(3).step_by(4);
+        // The last of each three is for ordinary requests. Those of upgrades follow.
+        let ordinary = || host.routes.iter().skip(2).step_by(3).take(4);
         let to = ordinary().map(|route| match &route.action {
             Some(Action::Route(action)) => {
-                assert_eq!(action.timeout, timeout, "{listener}");
-                let headers = &route.r#match.as_ref().unwrap().headers;
+                let tries = action.retry_policy.as_ref().unwrap();
+                assert_eq!(tries.per_try_timeout, timeout, "{listener}");
+                let pause = span(60, 0).filter(|_| timeout != span(0, 0));
+                assert_eq!(
+                    (action.timeout, tries.per_try_idle_timeout),
+                    (span(0, 0), pause)
+                );
+                let (_, headers) = route
+                    .r#match
+                    .as_ref()
+                    .unwrap()
+                    .headers
+                    .split_last()
+                    .unwrap();
                 let names: Vec<_> = headers.iter().map(|header| header.name.clone()).collect();
                 (names, action.cluster_specifier.clone().unwrap())
             }

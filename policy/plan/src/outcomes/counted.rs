@@ -207,6 +207,8 @@ impl CountedRequest {
 
     /// Whether its own version is served by this cluster; `None` when Envoy may have a route of its own for it.
     pub fn is_served_by(&self, cluster: &[u8]) -> Option<bool> {
+        let twin = cluster.strip_prefix(crate::routing::UPGRADES_PREFIX.as_bytes());
+        let cluster = twin.unwrap_or(cluster);
         if let Some(smoke) = &self.smoke {
             let own = smoke.route.cluster.as_bytes();
             let is_own_subset =

@@ -1,7 +1,7 @@
 //! The gateway balances over pods, and a good release loses no request.
 
 mod long {
-    use std::time::{Duration, Instant};
+    use std::time::Instant;
 
     use anyhow::{Context, Result, ensure};
     use ombre_tests::client::{Ask, ask};
@@ -20,6 +20,7 @@ mod long {
     use ombre_tests::upstream::GRPC_METHOD;
 
     const H2C: &str = r"s|targetPort: http|&, appProtocol: kubernetes.io/h2c|";
+    const HOSTS: &str = "_ombre_pods_checkout.shop.svc:80::";
     const HEADLESS: &str = r"s|^  selector: { app|  clusterIP: None\n&|";
 
     async fn release_loses_nothing(node: &Node, edit: &str) -> Result<()> {
@@ -48,7 +49,7 @@ mod long {
     async fn hosts(site: &Site<'_>) -> Result<Vec<String>> {
         let clusters = site.envoy_admin("/clusters").await?;
         let hosts = clusters.lines().filter_map(|line| {
-            let rest = line.strip_prefix("checkout.shop.svc:80::")?;
+            let rest = line.strip_prefix(HOSTS)?;
             Some(rest.split_once("::health_flags::")?.0.to_owned())
         });
         Ok(hosts.collect())
@@ -179,9 +180,7 @@ mod long {
             let service = node.service("shop", "checkout", 80).await?;
             let count = async |suffix: &str| -> Result<String> {
                 let clusters = site.envoy_admin("/clusters").await?;
-                let mut lines = clusters
-                    .lines()
-                    .filter(|it| it.starts_with("checkout.shop.svc:80::"));
+                let mut lines = clusters.lines().filter(|it| it.starts_with(HOSTS));
                 Ok(lines
                     .find(|it| it.contains(suffix))
                     .context("no such line")?
@@ -250,6 +249,45 @@ mod long {
     }
 
     #[tokio::test(flavor = "multi_thread")]
+    async fn pods_of_a_headless_service_expire_to_its_name() -> Result<()> {
+        Node::run(async |node| {
+            let edit = format!("{HEADLESS};s/targetPort: http/targetPort: 8080/");
+            let site = Site::start(node, &edit).await?;
+            let load = site.load().await?;
+            let count = async |name: &str| -> Result<u32> {
+                let filter = format!("/stats?filter=checkout.shop.svc_80.assignment_{name}");
+                let lines = site.envoy_admin(&filter).await?;
+                let own = lines.lines().find(|it| it.starts_with("cluster.checkout."));
+                Ok(own
+                    .and_then(|it| it.split(' ').nth(1))
+                    .context("no count")?
+                    .parse()?)
+            };
+            let renewals = count("timeout_received").await?;
+            eventually(
+                LONG,
+                "the list is renewed for longer than it lasts",
+                async || {
+                    ensure!(count("timeout_received").await? >= renewals + 4);
+                    Ok(())
+                },
+            )
+            .await?;
+            ensure!(count("stale").await? == 0);
+
+            node.shell("kubectl -n ombre scale deployment/ombre --replicas=0")
+                .await?;
+            has_hosts(&site, 0).await?;
+            site.serves("v1").await?;
+            node.shell("kubectl -n ombre scale deployment/ombre --replicas=1")
+                .await?;
+            has_hosts(&site, 4).await?;
+            loses_nothing(load).await.map(drop)
+        })
+        .await
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
     async fn application_restarts_while_the_controller_is_down() -> Result<()> {
         Node::run(async |node| {
             let site = Site::start(node, "").await?;
@@ -265,8 +303,7 @@ mod long {
             )
             .await?;
             site.old_pods_are_gone().await?;
-            // Envoy's health checks and ejections take their course meanwhile.
-            tokio::time::sleep(Duration::from_secs(20)).await;
+            has_hosts(&site, 0).await?;
             site.serves("v2").await?;
             loses_nothing(load).await.map(drop)
         })

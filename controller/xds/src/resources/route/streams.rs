@@ -1,4 +1,7 @@
-//! The copies of a route for requests that may stay open. Their timeout ends when the response begins.
+//! The copies of a route for each kind of request. Nothing in a request need say that its response is a stream, so every
+//! timeout ends when the response begins.
+
+use std::cmp::max_by_key;
 
 use envoy_types::pb::envoy::config::common::mutation_rules::v3::{HeaderMutation, header_mutation};
 use envoy_types::pb::envoy::config::route::v3::header_matcher::HeaderMatchSpecifier;
@@ -8,14 +11,17 @@ use envoy_types::pb::envoy::r#type::matcher::v3::RegexMatcher;
 use envoy_types::pb::envoy::r#type::matcher::v3::string_matcher::MatchPattern;
 use ombre_release::duration::Millis;
 
-use super::{header, present, set};
+use super::{absent, header, present, set};
 use crate::resources::proto::{STREAMS, duration, matcher};
 
-/// How long the shadow's copy of a call may take.
+/// How long a shadow's copy may take.
 const SHADOW_TIMEOUT: Millis = Millis::from_secs(15);
+/// How long the response to an ordinary request may pause, unless its timeout is longer. It is nginx's default, which the
+/// heartbeats of event streams are made for.
+const PAUSE: Millis = Millis::from_secs(60);
 
-/// A route after its copies for WebSockets, event streams, and calls of gRPC or Connect.
-pub(super) fn with_copies(route: Route) -> [Route; 4] {
+/// The copies for event streams, for calls of gRPC or Connect, and for all other requests but upgrades.
+pub(super) fn for_requests(route: &Route) -> [Route; 3] {
     let matching =
         |name, pattern| header(name, HeaderMatchSpecifier::StringMatch(matcher(pattern)));
     let events = MatchPattern::Contains("text/event-stream".to_owned());
@@ -23,18 +29,27 @@ pub(super) fn with_copies(route: Route) -> [Route; 4] {
         regex: r"application/(grpc|connect\+).*".to_owned(),
         ..RegexMatcher::default()
     });
+    let plain = || absent("upgrade");
     [
-        copy(&route, present("upgrade"), for_streams),
-        copy(&route, matching("accept", events), for_streams),
-        copy(&route, matching("content-type", calls), for_calls),
-        route,
+        copy(route, [matching("accept", events), plain()], as_stream),
+        copy(route, [matching("content-type", calls), plain()], as_call),
+        copy(route, [plain()], as_ordinary),
     ]
 }
 
-fn copy(route: &Route, kind: HeaderMatcher, adapt: fn(&mut RouteAction)) -> Route {
+/// The copy for WebSockets.
+pub(super) fn for_upgrades(route: &Route) -> Route {
+    copy(route, [present("upgrade")], as_stream)
+}
+
+fn copy(
+    route: &Route,
+    kind: impl IntoIterator<Item = HeaderMatcher>,
+    adapt: fn(&mut RouteAction),
+) -> Route {
     let mut copy = route.clone();
     if let (Some(matches), Some(Action::Route(action))) = (&mut copy.r#match, &mut copy.action) {
-        matches.headers.insert(0, kind);
+        matches.headers.extend(kind);
         action.retry_policy = Some(RetryPolicy {
             per_try_timeout: action.timeout.replace(duration(Millis::ZERO)),
             ..RetryPolicy::default()
@@ -45,18 +60,29 @@ fn copy(route: &Route, kind: HeaderMatcher, adapt: fn(&mut RouteAction)) -> Rout
 }
 
 /// A shadow's copy would never end.
-fn for_streams(action: &mut RouteAction) {
+fn as_stream(action: &mut RouteAction) {
     action.priority = STREAMS.into();
     action.request_mirror_policies.clear();
 }
 
-/// Nothing in a call says whether it is a stream. A shadow's copy would inherit the route's lack of a timeout.
-fn for_calls(action: &mut RouteAction) {
+/// A shadow's copy would inherit the route's lack of a timeout.
+fn as_call(action: &mut RouteAction) {
     let timeout = SHADOW_TIMEOUT.get().to_string();
     let timeout = set("x-envoy-upstream-rq-timeout-ms", &timeout);
     for mirror in &mut action.request_mirror_policies {
         mirror.request_headers_mutations = vec![HeaderMutation {
             action: Some(header_mutation::Action::Append(timeout.clone())),
         }];
+    }
+}
+
+fn as_ordinary(action: &mut RouteAction) {
+    as_call(action);
+    if let Some(tries) = &mut action.retry_policy {
+        let timeout = tries
+            .per_try_timeout
+            .filter(|it| *it != duration(Millis::ZERO));
+        tries.per_try_idle_timeout =
+            timeout.map(|it| max_by_key(it, duration(PAUSE), |it| it.seconds));
     }
 }
