@@ -28,10 +28,10 @@ pub struct AnnotatedCommand {
 pub struct Malformed;
 
 impl AnnotatedCommand {
-    /// Whether it is for the candidate with this `build_id`. That of a pod template ends in its attempt.
-    pub fn is_for(&self, build_id: &str) -> bool {
+    /// Whether it is for the candidate with this `build_id`. That of a workload is its template's revision and its attempt.
+    pub fn is_for(&self, build_id: &str, is_workload: bool) -> bool {
         let template = build_id.rsplit_once('-').map(|(revision, _)| revision);
-        build_id == self.revision || template == Some(&self.revision)
+        build_id == self.revision || is_workload && template == Some(&self.revision)
     }
 }
 
@@ -83,8 +83,9 @@ mod tests {
         let command: AnnotatedCommand = "pause 7e94".parse().unwrap();
         let builds = ["7e94", "7e94-ab123", "7e945-ab123", "ab12-7e94"];
         assert_eq!(
-            builds.map(|it| command.is_for(it)),
+            builds.map(|it| command.is_for(it, true)),
             [true, true, false, false]
         );
+        assert!(!command.is_for("7e94-rc1", false));
     }
 }

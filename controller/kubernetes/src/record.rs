@@ -66,6 +66,8 @@ pub(crate) enum Stage {
     Starting(Build),
     /// The release loop decides its share.
     Releasing(Canary),
+    /// A trial has taken its pods, and none is back yet.
+    Suspended(Canary),
     /// It has all users, and the user's Deployment rolls to its template.
     Promoting(Canary),
     /// Its template stays out.
@@ -80,7 +82,7 @@ pub(crate) struct Canary {
     pub(crate) build: Build,
     /// The revision of the candidate Deployment's own template, as the API server has stored it.
     pub(crate) pods: String,
-    /// The share that it is sized for. It never falls, because a test or a probe gives a share back at once.
+    /// The share that it is sized for. Only a trial of the pods lowers it, because others give a share back at once.
     pub(crate) size: Share,
 }
 
@@ -161,7 +163,9 @@ impl Record {
 impl Stage {
     pub(crate) const fn canary(&self) -> Option<&Canary> {
         match self {
-            Self::Releasing(canary) | Self::Promoting(canary) => Some(canary),
+            Self::Releasing(canary) | Self::Suspended(canary) | Self::Promoting(canary) => {
+                Some(canary)
+            }
             _ => None,
         }
     }

@@ -15,7 +15,7 @@ use crate::reconcile::Standing;
 pub(crate) use observed::Outlook;
 pub use observed::{Fault, FaultKind, Inspection, Observed, Phase, Progress, Report, Revision};
 use situation::{FAILED_OVER, Situation};
-pub(crate) use situation::{NOT_ISOLATED, UNAVAILABLE, UNDECIDED};
+pub(crate) use situation::{NOT_ISOLATED, ON_TRIAL, UNAVAILABLE, UNDECIDED};
 
 /// The limit of an Event's note, in bytes.
 const LONGEST_NOTE: usize = 1024;
@@ -182,6 +182,9 @@ impl Status {
         }
         if let Some(message) = &observed.failover {
             situation.fail_over(message);
+        }
+        if let Some(message) = &observed.overflow {
+            situation.message += &format!("; {message}");
         }
         let condition = |name: &str, holds: bool, (reason, message): (&str, String)| {
             let status = if holds { "True" } else { "False" };

@@ -29,6 +29,7 @@ use std::time::Duration;
 
 use ombre_plan::document::Revision;
 use ombre_plan::share::Share;
+use ombre_release::fleet::PodState;
 use ombre_release::samples::Sum;
 
 use crate::mesh::MeshObjects;
@@ -62,6 +63,8 @@ pub struct Inputs<'a> {
     pub claims: &'a Claims,
     /// By service, under the same policy.
     pub traffic: &'a BTreeMap<String, Traffic>,
+    /// By service, what the release loop may still take back.
+    pub provisional: &'a BTreeMap<String, Provisional>,
     /// The stable pods of a service, if Envoys report their requests.
     pub stable: &'a dyn Fn(&str) -> Option<StablePods>,
     /// The revisions of that policy and of its decisions.
@@ -90,6 +93,8 @@ pub struct Pass {
     pub reports: BTreeMap<Key, Report>,
     /// By service, the largest share for which its candidate has ready pods.
     pub capacities: BTreeMap<String, Share>,
+    /// By service, what its pods are ready for.
+    pub pods: BTreeMap<String, PodState>,
 }
 
 #[derive(Debug, Default)]
@@ -117,15 +122,6 @@ impl Operator {
 
     /// Decides for all workloads. Nothing is decided before every kind has been listed or has failed.
     pub fn pass(&mut self, inputs: &Inputs<'_>) -> Pass {
-        self.pass_with(inputs, &BTreeMap::new())
-    }
-
-    /// [`Self::pass`], with what the release loop may still take back for each service.
-    pub fn pass_with(
-        &mut self,
-        inputs: &Inputs<'_>,
-        provisional: &BTreeMap<String, Provisional>,
-    ) -> Pass {
         let (resources, mut pass) = (Resources(inputs.objects), Pass::default());
         if self.settings.has_workloads() && !resources.is_listed() && resources.failure().is_none()
         {
@@ -136,7 +132,7 @@ impl Operator {
             resources,
             claims: inputs.claims,
             traffic: inputs.traffic,
-            provisional,
+            provisional: inputs.provisional,
             stable: inputs.stable,
         };
         let mut known = std::mem::take(&mut self.workloads);
@@ -156,7 +152,10 @@ impl Operator {
                 ));
             }
             pass.reports.extend(plan.reports);
-            pass.capacities.extend(plan.capacity);
+            if let Some((service, capacity, state)) = plan.pods {
+                pass.pods.extend(state.map(|it| (service.clone(), it)));
+                pass.capacities.insert(service, capacity);
+            }
             if is_busy || memory.sent.is_some() {
                 self.workloads.insert(key.clone(), memory);
             }

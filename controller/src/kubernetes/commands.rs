@@ -84,7 +84,8 @@ impl Commands {
         };
         let (service, snapshot) = (key.service(), self.releases.snapshot());
         let view = snapshot.services.iter().find(|it| {
-            it.service == service && it.build_id.as_deref().is_some_and(|id| given.is_for(id))
+            let is_named = |id| given.is_for(id, it.state.serial.is_some());
+            it.service == service && it.build_id.as_deref().is_some_and(is_named)
         });
         let Some(view) = view else {
             let why = format!("`{}` is not a candidate with users", given.revision);

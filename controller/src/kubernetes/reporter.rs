@@ -17,7 +17,7 @@ use super::source::Reconciled;
 use super::workloads::{CONNECTING, Reports};
 use crate::envoys::{Envoy, Envoys};
 use crate::logging::LogLimit;
-use crate::policies::publish::Publisher;
+use crate::policies::publish::{ActivePolicy, Publisher};
 use crate::releases::{Detail, Handle, ReleaseSnapshot, ServiceView};
 use crate::timestamp::short_time;
 
@@ -49,8 +49,12 @@ pub(crate) struct Reporter {
 /// The last attempt to write each status.
 type Attempts = HashMap<Key, Attempt>;
 
-/// A message by service.
-type Failovers = HashMap<String, String>;
+/// What to say of failovers, by service, and of full clusters, by document.
+#[derive(Default)]
+struct Notes {
+    failovers: HashMap<String, String>,
+    overflows: HashMap<String, String>,
+}
 
 struct Attempt {
     at: Instant,
@@ -118,7 +122,7 @@ impl Reporter {
             let mut updates = updates(
                 &reconciled,
                 (&reports, &proxies),
-                (&self.releases.snapshot(), &self.failovers()),
+                (&self.releases.snapshot(), &self.notes()),
                 &attempts,
                 &mut verified,
             );
@@ -135,17 +139,28 @@ impl Reporter {
         }
     }
 
-    /// What to say of each service that has a version whose clients another one serves, or that is such a version.
-    fn failovers(&self) -> Failovers {
+    fn notes(&self) -> Notes {
         let Some(active) = self.publisher.status().active else {
-            return Failovers::new();
+            return Notes::default();
         };
+        let full = self
+            .publisher
+            .hosts()
+            .full_clusters(&active.compiled.policy);
+        Notes {
+            failovers: self.failovers(&active),
+            overflows: HashMap::from_iter(full.into_iter().map(|(file, it)| (file.to_owned(), it))),
+        }
+    }
+
+    /// What to say of each service that has a version whose clients another one serves, or that is such a version.
+    fn failovers(&self, active: &ActivePolicy) -> HashMap<String, String> {
         let records = &active.compiled.slots.health;
         let has_failover = |service: &str| {
             let mut own = records.get(service).into_iter().flat_map(|it| it.values());
             own.any(|it| it.episode().is_some())
         };
-        let mut failovers = Failovers::new();
+        let mut failovers = HashMap::<String, String>::new();
         for health in self
             .releases
             .health(&active.compiled, Detail::Current, has_failover)
@@ -221,7 +236,7 @@ impl Reporter {
 fn updates(
     reconciled: &Reconciled,
     (reports, proxies): (&Reports, &Observed),
-    (snapshot, failovers): (&ReleaseSnapshot, &Failovers),
+    (snapshot, notes): (&ReleaseSnapshot, &Notes),
     attempts: &Attempts,
     verified: &mut Verified,
 ) -> Vec<Update> {
@@ -260,7 +275,8 @@ fn updates(
                 progress,
                 inspection: inspection.cloned(),
                 workload: report.map(|(_, report)| report.clone()),
-                failover: failovers.get(&key.service()).cloned(),
+                failover: notes.failovers.get(&key.service()).cloned(),
+                overflow: notes.overflows.get(&key.document()).cloned(),
                 ..proxies.clone()
             };
             let is_known = known.is_some_and(|known| {

@@ -180,12 +180,13 @@ impl Workloads {
             objects: &objects,
             claims: &term.claims,
             traffic: &term.traffic,
+            provisional: &term.provisional,
             stable: &|service| self.releases.stable_pods(service),
             published,
             applied,
             now,
         };
-        Some(term.operator.pass_with(&inputs, &term.provisional))
+        Some(term.operator.pass(&inputs))
     }
 
     fn traffic(
@@ -194,6 +195,7 @@ impl Workloads {
         active: &ActivePolicy,
     ) -> BTreeMap<String, Traffic> {
         let hosts = self.publisher.hosts();
+        let ways_home = self.releases.ways_home.read();
         let builds = snapshot
             .services
             .iter()
@@ -209,6 +211,8 @@ impl Workloads {
                 upcoming: upcoming
                     .max(hosts.requested.get(&view.service).copied())
                     .unwrap_or_default(),
+                on_trial: view.state.pods_on_trial(),
+                way_home: ways_home.get(&view.service).copied(),
                 verdict: spec.map_or(Verdict::Open, |spec| verdict(view, &spec, snapshot)),
             };
             (view.service.clone(), traffic)
@@ -275,6 +279,7 @@ impl Workloads {
                 .requested
                 .retain(|service, _| pass.capacities.contains_key(service));
             hosts.capacities = std::mem::take(&mut pass.capacities);
+            hosts.pods = std::mem::take(&mut pass.pods);
         });
     }
 }
@@ -291,6 +296,7 @@ fn verdict(view: &ServiceView, spec: &ReleaseSpec, snapshot: &ReleaseSnapshot) -
         {
             Verdict::Failed(view.why.clone())
         }
+        _ if view.state.is_checking_way_back() => Verdict::Promoted,
         _ if view.state.is_complete()
             && !spec.is_limited
             && peers.all(|peer| peer.state.promoted || peer.state.has_ended()) =>

@@ -8,18 +8,20 @@ use ombre_kubernetes::status::Fault;
 use ombre_language::policy::{Health, Hosts, Policy};
 use ombre_language::problem::Problem;
 use ombre_plan::share::Share;
-use ombre_release::fleet::ReleaseSpec;
+use ombre_release::duration::{Millis, Moment};
+use ombre_release::fleet::{PodState, ReleaseSpec};
 use ombre_release::machine::HostStatus;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh64::xxh64;
 
-/// The gauges that [`HostGauges`] reads, as a regular expression.
-pub(crate) const HOST_GAUGES: &str =
-    r"cluster\..+\.membership_(total|healthy)|listener_manager\.workers_started";
+/// The statistics that [`HostGauges`] reads, as a regular expression.
+pub(crate) const HOST_GAUGES: &str = r"cluster\..+\.(membership_(total|healthy)|upstream_(cx|rq_pending|rq_active)_overflow)|listener_manager\.workers_started";
 /// 0 until Envoy has initialized its clusters and takes requests. A push leaves it out until then.
 const WORKERS_STARTED: &str = "listener_manager.workers_started";
 /// 2 or 3 until then. Envoy sets it at each flush, so it is current only in a push.
 const STATE: &str = "server.state";
+/// A cluster is named as full for this long after its last overflow.
+const FULL_FOR: Millis = Millis::from_secs(60);
 
 /// What is known of hosts, from all sources.
 #[derive(Clone, Debug, Default)]
@@ -29,6 +31,10 @@ pub(crate) struct KnownHosts {
     pub(crate) mesh: Arc<MeshState>,
     /// By service, the largest share for which the candidate of a workload has ready pods.
     pub(crate) capacities: BTreeMap<String, Share>,
+    /// By service, what the pods of a workload are ready for.
+    pub(crate) pods: BTreeMap<String, PodState>,
+    /// By the key of a cluster, when an Envoy last found it full.
+    pub(crate) overflows: BTreeMap<u32, Moment>,
     /// By service, a larger share that an operator has asked for.
     pub(crate) requested: BTreeMap<String, Share>,
     /// The services whose versions are the two `deployments` of a Release.
@@ -46,12 +52,19 @@ pub(crate) struct MeshState {
 
 /// The clusters of one Envoy, sorted by key. Names would take several times the memory.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct EnvoyHosts(Vec<(u32, Membership)>);
+#[serde(transparent)]
+pub(crate) struct EnvoyHosts {
+    clusters: Vec<(u32, Membership)>,
+    /// How many requests have met a circuit breaker of each cluster, where any has.
+    #[serde(skip)]
+    pub(crate) overflows: BTreeMap<u32, u64>,
+}
 
 /// The gauges of one Envoy while they are read.
 #[derive(Default)]
 pub(crate) struct HostGauges {
     clusters: Vec<(u32, Membership)>,
+    overflows: BTreeMap<u32, u64>,
     is_starting: bool,
 }
 
@@ -77,6 +90,16 @@ impl HostGauges {
             return;
         };
         let membership = match (gauge, value) {
+            (
+                "upstream_cx_overflow"
+                | "upstream_rq_pending_overflow"
+                | "upstream_rq_active_overflow",
+                1..,
+            ) => {
+                let sum = self.overflows.entry(key(cluster)).or_default();
+                *sum = sum.saturating_add(value);
+                return;
+            }
             ("membership_total", 0) => Membership::Empty,
             ("membership_healthy", 0) => Membership::Unhealthy,
             ("membership_total" | "membership_healthy", _) => Membership::Healthy,
@@ -93,18 +116,49 @@ impl HostGauges {
         self.clusters.sort_unstable();
         self.clusters.dedup_by_key(|(key, _)| *key);
         self.clusters.shrink_to_fit();
-        Arc::new(EnvoyHosts(self.clusters))
+        Arc::new(EnvoyHosts {
+            clusters: self.clusters,
+            overflows: self.overflows,
+        })
     }
 }
 
 impl EnvoyHosts {
     fn get(&self, key: u32) -> Option<Membership> {
-        let at = self.0.binary_search_by_key(&key, |(key, _)| *key).ok()?;
-        self.0.get(at).map(|(_, membership)| *membership)
+        let at = self
+            .clusters
+            .binary_search_by_key(&key, |(key, _)| *key)
+            .ok()?;
+        self.clusters.get(at).map(|(_, membership)| *membership)
     }
 }
 
 impl KnownHosts {
+    /// Takes the newest report of each Envoy.
+    pub(crate) fn follow(&mut self, envoys: BTreeMap<u64, Arc<EnvoyHosts>>, now: Moment) {
+        self.overflows.retain(|_, at| now.since(*at) < FULL_FOR);
+        for (id, before) in &self.envoys {
+            let counts = envoys.get(id).into_iter().flat_map(|it| &it.overflows);
+            let risen = counts.filter(|(key, count)| Some(*count) > before.overflows.get(key));
+            self.overflows.extend(risen.map(|(key, _)| (*key, now)));
+        }
+        self.envoys = envoys;
+    }
+
+    /// What to say of each version whose cluster is full, with the file that names it.
+    pub(crate) fn full_clusters<'p>(&self, policy: &'p Policy) -> BTreeSet<(&'p str, String)> {
+        let named = policy
+            .named_clusters()
+            .filter(|_| !self.overflows.is_empty());
+        let full = named.filter(|(.., cluster)| self.overflows.contains_key(&key(cluster)));
+        BTreeSet::from_iter(full.map(|(file, _, cluster)| {
+            let text = format!(
+                "the cluster `{cluster}` is full, so requests wait or get 503: find out why so many are open, add Envoys, or raise its `circuit_breakers`"
+            );
+            (file, text)
+        }))
+    }
+
     /// By service, what is known of the hosts of its candidate under this policy.
     pub(crate) fn of<'r, S: AsRef<str>>(
         &self,
@@ -196,7 +250,11 @@ impl KnownHosts {
 
     /// One warning for each version whose cluster an Envoy is known to lack.
     pub(super) fn warnings(&self, policy: &Policy) -> Vec<Problem> {
-        let envoys = || self.envoys.values().filter(|envoy| !envoy.0.is_empty());
+        let envoys = || {
+            self.envoys
+                .values()
+                .filter(|envoy| !envoy.clusters.is_empty())
+        };
         if !policy.clusters().is_empty() || envoys().next().is_none() {
             return Vec::new();
         }

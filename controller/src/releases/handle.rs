@@ -8,6 +8,7 @@ use ombre_language::policy::SyncTarget;
 use ombre_release::builds::{Signals, StableTrial};
 use ombre_release::duration::{Millis, Moment};
 use ombre_release::evidence::EndpointTable;
+use ombre_release::fleet::WayBack;
 use ombre_release::machine::CommandRequest;
 use ombre_release::samples::Sum;
 use parking_lot::RwLock;
@@ -55,6 +56,8 @@ pub struct Handle {
     pub(crate) rules: Arc<RwLock<BTreeMap<String, String>>>,
     /// The services whose candidate is better than a stable version that fails.
     pub(crate) fixes: Arc<RwLock<BTreeSet<String>>>,
+    /// By workload, whether its users may return to its replaced stable pods.
+    pub(crate) ways_home: Arc<RwLock<BTreeMap<String, WayBack>>>,
     pub(super) lag: Arc<RwLock<Lag>>,
     clock: Clock,
 }
@@ -77,6 +80,7 @@ impl Handle {
             time_left: Arc::default(),
             rules: Arc::default(),
             fixes: Arc::default(),
+            ways_home: Arc::default(),
             lag: Arc::default(),
             clock,
         }

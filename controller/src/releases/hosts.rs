@@ -23,8 +23,8 @@ impl Engine {
             };
             Some((id.0, Arc::clone(hosts)))
         });
-        let envoys = envoys.collect();
-        self.publisher.know_hosts(|hosts| hosts.envoys = envoys);
+        let (envoys, now) = (envoys.collect(), self.now());
+        self.publisher.know_hosts(|hosts| hosts.follow(envoys, now));
         let known = self.publisher.hosts();
         let specs = self.fleet.members();
         let specs = specs.map(|(service, member)| (service, &member.spec));

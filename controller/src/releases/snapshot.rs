@@ -233,6 +233,12 @@ impl Engine {
         *self.handle.rules.write() = rules.collect();
         let fixes = serving().filter(|(_, it)| it.is_needed(self.now()));
         *self.handle.fixes.write() = fixes.map(|(name, _)| name.to_owned()).collect();
+        let ways_home = serving()
+            .filter(|(_, it)| it.spec.rules.is_scaled)
+            .filter_map(|(name, _)| {
+                Some((name.to_owned(), self.fleet.way_home(name, self.now())?))
+            });
+        *self.handle.ways_home.write() = ways_home.collect();
         self.handle.snapshot.send_replace(Arc::new(snapshot));
     }
 

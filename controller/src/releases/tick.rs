@@ -137,6 +137,7 @@ impl Engine {
             guardrails: self.guardrails.take_new(),
             hosts: self.follow_hosts(scrapes),
             capacities: self.publisher.hosts().capacities.clone(),
+            pods: self.publisher.hosts().pods.clone(),
             early,
             ..Samples::default()
         };

@@ -5,6 +5,7 @@
 mod concerns;
 pub(crate) mod declarations;
 mod findings;
+pub(crate) mod pods;
 mod stable;
 
 use crate::duration::Moment;

@@ -8,6 +8,7 @@ mod groups;
 mod handover;
 mod member;
 mod permits;
+mod pods;
 mod proposal;
 mod reconcile;
 mod room;
@@ -25,7 +26,7 @@ use crate::machine::{
     Circuits, Context, Event, HoldContext, HostStatus, Jitter, Outside, Permit, Release, step_by,
 };
 use crate::observe::outage;
-pub use crate::observe::{ReleaseSamples, RouteSamples, Samples};
+pub use crate::observe::{PodState, ReleaseSamples, RouteSamples, Samples};
 use crate::settings::Terms;
 pub use crate::spec::{Attempt, CriticalRoute, ReleaseSpec};
 pub use crate::trial::preemption::WayBack;
@@ -154,16 +155,6 @@ impl Fleet {
         }
     }
 
-    /// The largest share for which a candidate has ready pods, if ombre scales it.
-    #[must_use]
-    pub fn capacity(&self, service: &str, member: &Member) -> Option<Share> {
-        member
-            .spec
-            .rules
-            .is_scaled
-            .then(|| self.capacities.get(service).copied().unwrap_or_default())
-    }
-
     /// Judges what happened since the last tick, permits moves, and steps breakers and releases.
     ///
     /// Samples that are `early` were taken between two ticks: they are only checked for an outage that
@@ -175,6 +166,7 @@ impl Fleet {
             self.breakers
                 .tick(&samples.clusters, samples.interval, now, samples.jitter())
         };
+        self.observe_pods(samples, now);
         let mut judged = Vec::from_iter(
             self.members
                 .values_mut()
@@ -397,7 +389,6 @@ impl Fleet {
 
     fn watch_hosts(&mut self, samples: &Samples, judged: &[Option<Assessment>], now: Moment) {
         self.hosts.clone_from(&samples.hosts);
-        self.capacities.clone_from(&samples.capacities);
         for (member, assessment) in self.members.values_mut().zip(judged) {
             member.observe_hosts(samples, *assessment, now);
         }

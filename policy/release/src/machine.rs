@@ -33,6 +33,7 @@ mod hosts;
 mod moves;
 mod outcome;
 mod phase;
+mod pod_trial;
 mod reach;
 mod record;
 mod restart;
@@ -77,6 +78,7 @@ use crate::samples::Sum;
 
 #[expect(deprecated, reason = "keeps the released path")]
 pub use compat::step;
+pub(crate) use pod_trial::Starvation;
 
 /// What is known beside the assessment.
 #[derive(Debug, Clone, Copy, Default)]
@@ -84,6 +86,10 @@ pub(crate) struct Evidence<'a> {
     /// Those of the last judgement.
     pub(crate) findings: &'a [Finding],
     pub(crate) trial: TrialOrder<'a>,
+    /// Whether a trial that lowers the share should lower the pods too.
+    pub(crate) suspects_pods: bool,
+    /// Asks for a trial without any pod.
+    pub(crate) starvation: Option<Starvation>,
     /// Both versions since the share last changed, during a probe.
     pub(crate) since_move: Sides<Sum>,
     /// The longest time that the recent evidence covers.
@@ -240,6 +246,7 @@ pub(crate) fn step_by(
     {
         step.begin_trial();
     }
+    step.end_suspension();
     step.end_host_wait();
     step.expire();
     step.finish(before, event)

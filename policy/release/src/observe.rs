@@ -38,7 +38,7 @@ use contract::Contract;
 use critical::CriticalRoutes;
 use evidence::EvidenceStage;
 use hosts::HostWatch;
-pub use input::{ReleaseSamples, RouteSamples, Samples};
+pub use input::{PodState, ReleaseSamples, RouteSamples, Samples};
 pub(crate) use judging::add_finding;
 use routing::RoutingWatch;
 use slowness::Slowness;

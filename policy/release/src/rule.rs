@@ -44,10 +44,12 @@ pub enum Rule {
     NoEvidence,
     /// A trigger or a check has found a fault that the stable build does not have.
     Fault,
-    /// Another job is about to preempt this one, and the stable build has too few requests to be judged.
+    /// Another job or a workload's new pods are about to take the candidate's users, and the stable side has too few requests to be judged.
     Takeover,
     /// The candidate has a fault at 100%, and no recent trial shows whether the stable build has it too.
     UncomparedFault,
+    /// The stable pods began to fail with this release, and the candidate's pods fail too.
+    Starved,
     /// A trial has moved some users to the stable build.
     SteppingBack,
     /// Both builds fail alike.
@@ -122,7 +124,11 @@ impl Rule {
     pub(crate) const fn is_trial(self) -> bool {
         matches!(
             self,
-            Self::Takeover | Self::UncomparedFault | Self::HomeRecovery | Self::SteppingBack
+            Self::Takeover
+                | Self::UncomparedFault
+                | Self::Starved
+                | Self::HomeRecovery
+                | Self::SteppingBack
         )
     }
 
@@ -140,7 +146,9 @@ impl Rule {
             | Self::Early
             | Self::Doubt
             | Self::HomeFailing => Verdict::Wait,
-            Self::Takeover | Self::UncomparedFault | Self::HomeRecovery => Verdict::StepBack,
+            Self::Takeover | Self::UncomparedFault | Self::Starved | Self::HomeRecovery => {
+                Verdict::StepBack
+            }
             Self::Proven
             | Self::FixComplete
             | Self::Schedule

@@ -8,6 +8,8 @@
 //!   requests for a comparison. It examines the candidate's [`faults`], prepares a [`preemption`], or checks whether a
 //!   failed stable version has recovered.
 //!
+//! Pods can harm a database without any request. So a retest of a workload whose builds both fail lowers its pods too.
+//!
 //! Each has its own statistical rule for reaching a [`Conclusion`]. Only [`Conclusion::CandidateFault`] leads to a
 //! rollback. After any other one, and after a minute without an answer, the users return. `machine/trial.rs` lists what
 //! interrupts a trial.
@@ -23,9 +25,9 @@ use crate::checks::StableFault;
 use crate::detect::attribution::Conclusion;
 use crate::diagnose::{Diagnosis, StableUpdate, TrialStatus};
 use crate::duration::{Millis, Moment};
-use crate::finding::{Check, Count};
+use crate::finding::Count;
 use crate::machine::{Release, StepBackFor, TrialMove, TrialOrder};
-use crate::observe::{Observations, outage};
+use crate::observe::{Observations, PodState, outage};
 use crate::samples::Row;
 use crate::view::ReleaseView;
 use faults::Faults;
@@ -42,6 +44,7 @@ pub(crate) struct Trials {
     pub(crate) faults: Faults,
     /// Whether the stable version is being replaced, so that no user can return to it.
     is_stable_retired: bool,
+    pods: Option<PodState>,
     /// When a job last asked for the candidate's slot.
     preemption_requested: Option<Moment>,
 }
@@ -65,6 +68,11 @@ impl Trials {
         self.is_stable_retired = view.release.promoted
             && (self.is_stable_retired
                 || ends_with_watch && self.watch_left(view, observed, now, false).is_none());
+
+        if self.is_stable_retired() && view.spec.rules.is_scaled {
+            // Trials of the old pods say nothing about the new ones.
+            self.faults = Faults::default();
+        }
 
         self.faults.is_stable_broken = diagnosis.stable.has_failed_in_service();
         let is_stepping_back = self.step_back().is_some();
@@ -97,9 +105,12 @@ impl Trials {
             self.concluded = None;
             return None;
         };
+        if stored.lowers_pods && self.running.is_none() && self.pods != Some(PodState::Lowered) {
+            return None;
+        }
         let step_back = match self
             .running
-            .get_or_insert_with(|| Running::Retest(Retest::default()))
+            .get_or_insert_with(|| Running::Retest(Retest::begin(stored, observed.ticked)))
         {
             Running::StepBack(step_back) => step_back,
             Running::Retest(retest) => {
@@ -166,7 +177,7 @@ impl Trials {
                 share: step_back.lowered(self.share_before_step_back(view)),
             });
         TrialOrder {
-            is_enabled: are_enabled(view),
+            is_enabled: view.has_trials(),
             moves,
             concluded: self.concluded,
             is_unanswered: is_unanswered(view, observed),
@@ -176,7 +187,7 @@ impl Trials {
     pub(crate) fn status(&self, observed: &Observations) -> TrialStatus {
         TrialStatus {
             is_stepping_back: self.step_back().is_some(),
-            is_stable_retired: self.is_stable_retired,
+            is_stable_retired: self.is_stable_retired(),
             shares_broken_endpoints: self.faults.are_shared_endpoints(observed),
         }
     }
@@ -216,6 +227,17 @@ impl Trials {
         self.preemption_requested = at;
     }
 
+    /// New stable pods ask for the candidate's users, as a job asks for its slot.
+    pub(crate) fn observe_pods(&mut self, pods: Option<PodState>, now: Moment) {
+        if self.is_stable_replaced() {
+            self.preemption_requested = None;
+        }
+        self.pods = pods;
+        if self.is_stable_replaced() {
+            self.preemption_requested = Some(now);
+        }
+    }
+
     /// Follows a stored change of the release. A step back continues when its share changes.
     pub(crate) fn follow(&mut self, view: ReleaseView<'_>, before: &Release) {
         let stored = view.release.test();
@@ -236,6 +258,14 @@ impl Trials {
         self.is_stable_retired = false;
     }
 
+    const fn is_stable_replaced(&self) -> bool {
+        matches!(self.pods, Some(PodState::Replaced))
+    }
+
+    const fn is_stable_retired(&self) -> bool {
+        self.is_stable_retired && !self.is_stable_replaced()
+    }
+
     const fn step_back(&self) -> Option<&StepBack> {
         match &self.running {
             Some(Running::StepBack(step_back)) => Some(step_back),
@@ -249,11 +279,11 @@ impl Trials {
     }
 
     fn may_step_back(&self, view: ReleaseView<'_>, now: Moment) -> bool {
-        are_enabled(view)
+        view.has_trials()
             && view.release.fails_back_by_itself(now)
             && view.share() > Share::ZERO
             && !view.spec.rules.sync_log
-            && !self.is_stable_retired
+            && !self.is_stable_retired()
     }
 }
 
@@ -270,8 +300,4 @@ fn is_unanswered(view: ReleaseView<'_>, observed: &Observations) -> bool {
             && view.has_deadline()
             && !outage::is_candidate_out(observed, now)
     })
-}
-
-fn are_enabled(view: ReleaseView<'_>) -> bool {
-    view.is_judged() && view.spec.settings.checks(Check::Test)
 }

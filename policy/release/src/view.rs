@@ -5,7 +5,7 @@ use ombre_plan::share::Share;
 
 use crate::duration::{Millis, Moment};
 use crate::evidence::Concern;
-use crate::finding::{Finding, Scope};
+use crate::finding::{Check, Finding, Scope};
 use crate::judge::{Assessment, Judgement};
 use crate::machine::{PhaseName, Ramp, Release, TestVerdict};
 use crate::settings::Terms;
@@ -44,6 +44,10 @@ impl<'a> ReleaseView<'a> {
 
     pub(crate) fn is_judged(self) -> bool {
         self.spec.rules.ramp != Ramp::Unguarded
+    }
+
+    pub(crate) fn has_trials(self) -> bool {
+        self.is_judged() && self.spec.settings.checks(Check::Test)
     }
 
     /// Whether two different builds have users, whose responses are compared.

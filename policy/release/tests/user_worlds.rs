@@ -19,6 +19,7 @@ mod json_api;
 mod large;
 mod large_api;
 mod ordinary;
+mod pods;
 mod properties;
 mod real_evidence;
 mod scenario;

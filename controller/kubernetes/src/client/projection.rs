@@ -79,7 +79,8 @@ fn for_workloads(kind: Kind, object: &Object, settings: &Settings) -> Value {
     }
     let status = parsed(object.status());
     let is_ready = |it: &Value| text(it, "/type") == "Ready" && text(it, "/status") == "True";
-    if kind == resources::POD && list(&status, "/conditions").any(is_ready) {
+    let is_deleted = object.metadata.deletion_timestamp.is_some();
+    if kind == resources::POD && !is_deleted && list(&status, "/conditions").any(is_ready) {
         return Value::Null;
     }
     let mut metadata = object.metadata.clone();

@@ -13,11 +13,13 @@ impl Spec {
         if self.workload.is_none() || !self.service.contains_key("degrade") {
             return;
         }
-        for safeguard in Safeguard::ALL {
-            // A mesh has no composite clusters.
-            if safeguard == Safeguard::Rescue && proxy != Proxy::Gateway {
-                continue;
-            }
+        // A mesh has no composite clusters.
+        let is_possible = |it: &Safeguard| *it != Safeguard::Rescue || proxy == Proxy::Gateway;
+        self.safeguards = Safeguard::ALL.into_iter().filter(is_possible).collect();
+        if is_valid(self) {
+            return;
+        }
+        for safeguard in std::mem::take(&mut self.safeguards) {
             self.safeguards.push(safeguard);
             if !is_valid(self) {
                 self.safeguards.pop();

@@ -22,6 +22,8 @@ pub struct Observed {
     pub awaits_proxies: bool,
     /// What to say while another version serves the clients of one of its own.
     pub failover: Option<String>,
+    /// What to say while one of its clusters is full.
+    pub overflow: Option<String>,
 }
 
 /// What a workload does.

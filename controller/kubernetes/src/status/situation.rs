@@ -16,10 +16,12 @@ const NEEDS_ATTENTION: &str = "NeedsAttention";
 pub(crate) const NOT_ISOLATED: &str = "NotIsolated";
 pub(crate) const UNAVAILABLE: &str = "Unavailable";
 pub(crate) const UNDECIDED: &str = "Undecided";
+pub(crate) const ON_TRIAL: &str = "OnTrial";
 pub(super) const FAILED_OVER: &str = "FailedOver";
 const NO_ENDPOINTS: &str = "NoEndpoints";
 /// The reasons whose Events are warnings, although the Release is not stalled.
-pub(super) const WARNINGS: [&str; 7] = [
+pub(super) const WARNINGS: [&str; 8] = [
+    ON_TRIAL,
     UNDECIDED,
     NOT_ISOLATED,
     NEEDS_ATTENTION,

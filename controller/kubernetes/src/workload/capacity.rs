@@ -1,6 +1,8 @@
 //! Sizes the candidate for its share. Where the user's HPA cannot see the candidate's pods, a copy of it adds pods for their
 //! load, and the user's Deployment grows along, so that it can take the users back.
 
+use std::time::Duration;
+
 use serde_json::json;
 
 use super::request::{Request, Step, Verb, Wait};
@@ -17,6 +19,10 @@ pub(super) fn scale(view: &View<'_>) -> Option<Step> {
     let (replicas, wait) = match (&view.record.stage, view.record.stage.canary()) {
         (Stage::Starting(_), _) => (view.first_size().max(now), None),
         (_, Some(_)) if view.failure().is_some() => return None,
+        (_, Some(_)) if let Some(size) = size_on_trial(view) => {
+            (size.min(now), Some((Wait::Drained, Duration::ZERO)))
+        }
+        (Stage::Suspended(_), _) if view.traffic.is_none() => return None,
         (_, Some(canary)) if view.targets.autoscaler.is_some() => {
             (view.size(canary.size).max(now), None)
         }
@@ -28,6 +34,21 @@ pub(super) fn scale(view: &View<'_>) -> Option<Step> {
     (replicas != now).then_some(Step { request, wait })
 }
 
+/// Whether the pods that a trial gives up have ended.
+pub(super) fn is_lowered(view: &View<'_>) -> bool {
+    let pods = view.candidate.replicas().max(view.candidate.existing());
+    size_on_trial(view).is_some_and(|size| pods <= size) && !view.is_terminating
+}
+
+/// The record changes first. Otherwise the missing pods would fail the template.
+fn size_on_trial(view: &View<'_>) -> Option<u64> {
+    match (&view.record.stage, view.on_trial()?) {
+        (Stage::Suspended(_), _) => Some(0),
+        (Stage::Releasing(canary), share) if canary.size <= share => Some(view.size(share)),
+        _ => None,
+    }
+}
+
 /// Keeps the candidate's HPA while it has users. It never scales down, which would undo the pods for the next step.
 pub(super) fn autoscale(view: &View<'_>) -> Option<Request> {
     let users = view.autoscaler.unwrap_or_default();
@@ -36,6 +57,7 @@ pub(super) fn autoscale(view: &View<'_>) -> Option<Request> {
     let is_needed = view.hides_load()
         && view.traffic.is_some()
         && view.failure().is_none()
+        && view.on_trial().is_none()
         && !metrics.is_empty();
     let spec = json!({
         "scaleTargetRef": { "apiVersion": "apps/v1", "kind": "Deployment", "name": at(view.candidate.0, "/metadata/name") },

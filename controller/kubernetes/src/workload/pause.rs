@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use ombre_release::fleet::WayBack;
+
 use super::request::{PAUSED, STALLED, Step, Wait};
 use super::resources::annotation;
 use super::view::View;
@@ -27,6 +29,7 @@ pub(super) fn pause(view: &View<'_>, stall: Option<&str>) -> Option<Step> {
         .promoting()
         .map_or_else(|| view.is_approved(), |_| !view.is_demoted());
     let is_finishing = view.promoting().is_some() || view.overtaken().is_some();
+    let is_failing = view.promoting().is_some() && view.way_home() == Some(WayBack::Worse);
     let (reason, wait) = if !is_cleared && view.is_rejected() {
         (Some(FAILED.to_owned()), None)
     } else if !is_cleared {
@@ -49,7 +52,7 @@ pub(super) fn pause(view: &View<'_>, stall: Option<&str>) -> Option<Step> {
         && if stable.is_paused() {
             noted == Some(&stuck)
         } else {
-            stable.is_stuck()
+            stable.is_stuck() || is_failing
         }
     {
         // The admission policy refuses new templates until it is paused.

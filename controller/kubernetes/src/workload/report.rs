@@ -1,5 +1,7 @@
 //! What the status of a Release says about its workload.
 
+use ombre_release::fleet::WayBack;
+
 use super::request::URGENT;
 use super::resources::{annotation, is_hopeless, is_unexplained};
 use super::view::{Provisional, View};
@@ -8,7 +10,7 @@ use crate::names::candidate_name;
 use crate::record::{Failure, Stage, Template};
 use crate::selector::Selector;
 use crate::status::Outlook::{self, Ready, Reconciling, Stalled};
-use crate::status::{Phase, Report, Revision, UNAVAILABLE, UNDECIDED};
+use crate::status::{ON_TRIAL, Phase, Report, Revision, UNAVAILABLE, UNDECIDED};
 
 const DESELECTED: &str = "the Service no longer selects the stable pods: revert its selector, or run `kubectl rollout resume`";
 
@@ -95,6 +97,14 @@ fn state<'v>(
             "ServiceMismatch",
             DESELECTED.to_owned(),
         ),
+        _ if view.way_home() == Some(WayBack::Worse) => (
+            Phase::Finishing,
+            Stalled,
+            "StableFailing",
+            format!(
+                "the new pods of `{name}` fail requests that the candidate serves, so the users stay on the candidate: repair or delete those pods, or commit a fix and run `kubectl rollout resume`"
+            ),
+        ),
         _ if view.overtaken().is_some() => waiting(&format!(
             "the promoted candidate keeps its users until the pods of `{name}` are replaced"
         )),
@@ -116,8 +126,26 @@ fn state<'v>(
             view.first_size()
         )),
         Stage::Promoting(canary) if is_own(&canary.build.revision) => rolling(format!(
-            "users return to the Deployment `{name}` when its rollout is complete"
+            "users return to the Deployment `{name}` when its rollout is complete, and its new pods have served some of them"
         )),
+        Stage::Suspended(canary) if is_own(&canary.build.revision) => (
+            Phase::Progressing,
+            Reconciling,
+            ON_TRIAL,
+            match view.on_trial() {
+                Some(_) => "both versions fail, so a trial has stopped the candidate's pods, to see whether the stable ones recover",
+                None => "the candidate's pods are starting again after a trial",
+            }
+            .to_owned(),
+        ),
+        Stage::Releasing(_) if view.provisional == Some(&Provisional::Held) && !view.is_approved() => (
+            Phase::Progressing,
+            Reconciling,
+            UNDECIDED,
+            format!(
+                "the pods of `{name}` began to fail with this release, so they are not replaced: if the candidate is the cause, as by taking all connections to a database, roll it back, and otherwise promote it"
+            ),
+        ),
         Stage::Releasing(canary) if is_own(&canary.build.revision) => match view.traffic {
             None => waiting("the release is starting"),
             Some(_) if view.is_promoted() && view.provisional.is_none() => (
@@ -144,15 +172,7 @@ fn state<'v>(
                     UNDECIDED,
                     "evidence is missing, or both versions fail: see `ombre status`, or commit a fix".to_owned(),
                 ),
-                Provisional::Held => (
-                    Phase::Progressing,
-                    Reconciling,
-                    UNDECIDED,
-                    format!(
-                        "the pods of `{name}` began to fail with this release, so they are not replaced: if the candidate is the cause, as by taking all connections to a database, roll it back or commit a fix, and otherwise promote it"
-                    ),
-                ),
-                Provisional::Promotion | Provisional::FailBack(_) | Provisional::Fix => return None,
+                Provisional::Promotion | Provisional::FailBack(_) | Provisional::Fix | Provisional::Held => return None,
             },
         },
         Stage::Releasing(_) | Stage::Promoting(_) if !view.may_withdraw() => (
@@ -236,7 +256,10 @@ pub(super) fn mismatch(deployment: &str) -> String {
 }
 
 fn notes(view: &View<'_>, report: &Report, obstacle: Option<Failure>) -> [Option<String>; 11] {
-    let is_live = matches!(view.record.stage, Stage::Starting(_) | Stage::Releasing(_));
+    let is_live = matches!(
+        view.record.stage,
+        Stage::Starting(_) | Stage::Releasing(_) | Stage::Suspended(_)
+    );
     let obstacle = if view.is_approved() { obstacle } else { None };
     [
         stable_trouble(view),

@@ -81,13 +81,17 @@ pub(super) fn candidate_of(object: &Value) -> Option<&str> {
     at(object, "/metadata/labels").get(CANDIDATE_OF)?.as_str()
 }
 
+pub(super) fn is_deleted(object: &Value) -> bool {
+    !at(object, "/metadata/deletionTimestamp").is_null()
+}
+
 /// Why a pod of a Deployment is not ready, the worst reason first.
 pub(super) fn trouble<'a>(
     deployment: Pods<'a>,
     pods: impl Iterator<Item = &'a Value>,
 ) -> Option<Failure> {
     // One that is being deleted does not need to start.
-    let pods = pods.filter(|pod| at(pod, "/metadata/deletionTimestamp").is_null());
+    let pods = pods.filter(|pod| !is_deleted(pod));
     let of_pods = pods.flat_map(|pod| {
         let containers = list(pod, "/status/initContainerStatuses")
             .chain(list(pod, "/status/containerStatuses"));

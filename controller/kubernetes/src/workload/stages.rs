@@ -1,6 +1,8 @@
 //! Moves the record of a workload from stage to stage.
 //!
 //! ```text
+//!                     Suspended
+//!                         |
 //! Idle -> Starting -> Releasing <-> Promoting -> Idle
 //!            `-----------`-> Failed -> Idle, with another template
 //! ```
@@ -8,10 +10,11 @@
 use std::time::Duration;
 
 use ombre_plan::share::Share;
+use ombre_release::fleet::WayBack;
 
 use super::request::{Request, Step, Wait};
-use super::resources::is_hopeless;
 use super::view::{Provisional, Verdict, View};
+use crate::deployment::revision;
 use crate::json::{at, count, text};
 use crate::names::Proxy;
 use crate::record::{Canary, Failure, Record, Stage, Template};
@@ -54,15 +57,18 @@ pub(super) fn advance(view: &View<'_>) -> Option<Step> {
         }
         Stage::Failed(..) => return None,
         Stage::Starting(build) => starting(view, build),
-        Stage::Releasing(canary) | Stage::Promoting(canary) if is_outdated(&canary.build) => {
+        Stage::Releasing(canary) | Stage::Suspended(canary) | Stage::Promoting(canary)
+            if is_outdated(&canary.build) =>
+        {
             outdated(view, canary)?
         }
+        Stage::Suspended(canary) => suspended(view, canary)?,
         Stage::Releasing(_) if may_restart(view) => {
             record.restarts += 1;
             (Stage::Starting(attempt(view)), None)
         }
         Stage::Releasing(canary) => releasing(view, canary)?,
-        Stage::Promoting(_) if has_arrived(view) => {
+        Stage::Promoting(_) if awaits_users(view) && may_return(view) => {
             record.accept(view.template.clone());
             (Stage::Idle, Some((Wait::Ready, SETTLE)))
         }
@@ -82,18 +88,8 @@ pub(super) fn advance(view: &View<'_>) -> Option<Step> {
 /// Finishes the release of a promoted template that a new commit has replaced.
 fn catch_up(view: &View<'_>, promoted: Template) -> Option<Step> {
     let mut record = view.record.clone();
-    let has_caught_up = if view.stable.is_paused() {
-        view.sets.other_than(&promoted.revision).is_none()
-            && view
-                .sets
-                .find(&promoted.revision)
-                .is_some_and(|set| set.available() >= view.stable.replicas())
-    } else {
-        // The new commit is a hotfix.
-        has_arrived(view)
-    };
     let (stage, wait) = match &view.record.stage {
-        _ if has_caught_up => {
+        _ if awaits_users(view) && may_return(view) => {
             record.accept(promoted);
             (Stage::Idle, Some((Wait::Ready, SETTLE)))
         }
@@ -160,7 +156,7 @@ fn may_restart(view: &View<'_>) -> bool {
         && view
             .traffic
             .is_some_and(|traffic| traffic.share > Share::ZERO)
-        && !view.trouble.as_ref().is_some_and(is_hopeless)
+        && !view.is_hopeless()
 }
 
 fn starting(view: &View<'_>, build: &Build) -> Transition {
@@ -192,7 +188,9 @@ fn overdue(view: &View<'_>, build: &Build) -> Transition {
             .as_u64()
             .unwrap_or(600),
     );
-    let patience = if view.trouble.as_ref().is_some_and(is_hopeless) {
+    // Pods that return from a trial may be waiting out the back-off of a crash that a dependency has caused.
+    let is_returning = matches!(view.record.stage, Stage::Suspended(_));
+    let patience = if view.is_hopeless() && !is_returning {
         deadline.min(GRACE)
     } else {
         deadline
@@ -237,6 +235,8 @@ fn releasing(view: &View<'_>, canary: &Canary) -> Option<Transition> {
         Some((Stage::Idle, None))
     } else if view.failure().is_some() {
         None
+    } else if let Some(size) = view.on_trial() {
+        lowered(view, canary, size)
     } else if size > canary.size {
         grown(view, canary)
     } else {
@@ -245,14 +245,45 @@ fn releasing(view: &View<'_>, canary: &Canary) -> Option<Transition> {
     }
 }
 
+/// Sizes a candidate for a trial of its pods.
+fn lowered(view: &View<'_>, canary: &Canary, size: Share) -> Option<Transition> {
+    let sized = |size| Canary {
+        size,
+        ..canary.clone()
+    };
+    let stage = match size {
+        Share::ZERO => Stage::Suspended(sized(view.first_share())),
+        _ if size < canary.size => Stage::Releasing(sized(size)),
+        _ => return None,
+    };
+    Some((stage, None))
+}
+
+/// Without pods, a rollback cannot be taken back. While the stable pods fail, new ones may be unable to start.
+fn suspended(view: &View<'_>, canary: &Canary) -> Option<Transition> {
+    if let Some((_, failure)) = view.failure() {
+        Some((Stage::Failed(canary.build.clone(), failure), None))
+    } else if view.is_leaving || view.is_scaled_to_zero() {
+        Some((Stage::Idle, None))
+    } else if view.traffic?.on_trial.is_some() {
+        None
+    } else if view.ready() > 0 {
+        Some((Stage::Releasing(canary.clone()), None))
+    } else {
+        (!view.stable_pods.are_failing).then(|| overdue(view, &canary.build))
+    }
+}
+
 /// Ends a candidate whose template was replaced. While no stable pod could take its users, its release goes on, so that
 /// the next commit gets its turn after the promotion, or once it has proved no better. Without evidence neither can
 /// happen, so an urgent commit ends it too.
 fn outdated(view: &View<'_>, canary: &Canary) -> Option<Transition> {
     let is_expendable = match view.provisional {
-        Some(Provisional::Undecided | Provisional::Held) => true,
+        Some(Provisional::Undecided) => true,
         // It may be the only build that works.
-        Some(Provisional::NoEvidence) => view.record.is_urgent(&view.template.revision),
+        Some(Provisional::NoEvidence | Provisional::Held) => {
+            view.record.is_urgent(&view.template.revision)
+        }
         _ => false,
     };
     if view.may_withdraw() && !view.is_needed() || is_expendable && !view.is_approved() {
@@ -285,7 +316,29 @@ fn promote(view: &View<'_>, canary: &Canary) -> Option<Transition> {
         .then(|| (Stage::Promoting(canary.clone()), drained))
 }
 
-/// Whether the user's Deployment runs the promoted template at full size.
+/// Whether the user's Deployment runs the promoted template at full size, or a later one that a person has resumed.
+pub(super) fn awaits_users(view: &View<'_>) -> bool {
+    match view.overtaken() {
+        Some(promoted) if view.stable.is_paused() => {
+            let revision = revision(&promoted);
+            let own = view.sets.find(&revision);
+            view.sets.other_than(&revision).is_none()
+                && own.is_some_and(|set| set.available() >= view.stable.replicas())
+        }
+        Some(_) => has_arrived(view),
+        None => view.promoting().is_some() && has_arrived(view),
+    }
+}
+
+/// Whether the new pods have served some users as well as the candidate does. A hotfix does not wait for that trial.
+fn may_return(view: &View<'_>) -> bool {
+    match view.way_home() {
+        Some(WayBack::Safe) => true,
+        Some(WayBack::Worse) => false,
+        _ => view.traffic.is_none() || view.has_waiting_hotfix(),
+    }
+}
+
 fn has_arrived(view: &View<'_>) -> bool {
     let stable = view.stable;
     view.traffic.map_or(!view.is_routed, |traffic| {

@@ -3,16 +3,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use ombre_plan::share::Share;
+use ombre_release::fleet::PodState;
 use serde_json::Value;
 
 use super::isolation::Isolation;
 use super::replica_sets::ReplicaSets;
 use super::request::{PAUSED, Step, Targets};
 use super::resources::{
-    DEPLOYMENT, HPA, POD, Resources, SERVICE, annotation, candidate_of, trouble,
+    DEPLOYMENT, HPA, POD, Resources, SERVICE, annotation, candidate_of, is_deleted, trouble,
 };
 use super::view::{Provisional, Traffic, View};
-use super::{StablePods, remains, report, steps};
+use super::{StablePods, capacity, remains, report, stages, steps};
 use crate::deployment::{Pods, revision};
 use crate::document::Origin;
 use crate::json::labels;
@@ -42,8 +43,8 @@ pub(super) struct Plan {
     pub(super) steps: Vec<Step>,
     /// By Release.
     pub(super) reports: Vec<(Key, Report)>,
-    /// With the name of the service.
-    pub(super) capacity: Option<(String, Share)>,
+    /// The name of the service, and the capacity and the state of its pods.
+    pub(super) pods: Option<(String, Share, Option<PodState>)>,
 }
 
 pub(super) struct Survey<'a> {
@@ -135,7 +136,7 @@ impl<'a> Survey<'a> {
                 Plan {
                     steps: step.into_iter().collect(),
                     reports: vec![unmanaged(owner, outlook, failure)],
-                    capacity: None,
+                    pods: None,
                 }
             }
             (None, None) if owner.is_none_or(|it| it.is_deleted) => Plan {
@@ -293,6 +294,7 @@ impl<'a> Survey<'a> {
             sets,
             autoscaler: self.resources.autoscaler(key),
             endpoints: self.resources.endpoints(key),
+            is_terminating: self.resources.of_candidate(POD, key).any(is_deleted),
             trouble: trouble(candidate, self.resources.of_candidate(POD, key)),
             targets,
             stable,
@@ -316,14 +318,18 @@ fn retried(targets: Targets<'_>, release: String) -> Record {
 
 fn follow(view: &View<'_>, owner: Option<&Claim>) -> Plan {
     let report = report::of(view);
+    let state = match stages::awaits_users(view) {
+        true => Some(PodState::Replaced),
+        false => capacity::is_lowered(view).then_some(PodState::Lowered),
+    };
     Plan {
         steps: steps::of(view, report::stall(view, &report)),
         reports: owner
             .iter()
             .map(|owner| (owner.release.clone(), report.clone()))
             .collect(),
-        capacity: owner
+        pods: owner
             .filter(|_| view.traffic.is_some())
-            .map(|owner| (owner.release.service(), view.capacity())),
+            .map(|owner| (owner.release.service(), view.capacity(), state)),
     }
 }

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use ombre_plan::share::Share;
+use ombre_release::fleet::WayBack;
 use serde_json::Value;
 
 use super::StablePods;
@@ -10,7 +11,7 @@ use super::isolation::Isolation;
 use super::placement;
 use super::replica_sets::ReplicaSets;
 use super::request::{TEMPLATE, Targets};
-use super::resources::annotation;
+use super::resources::{annotation, is_hopeless};
 use crate::declaration::{Declaration, EXPECT};
 use crate::deployment::{Pods, revision};
 use crate::json::Labels;
@@ -30,6 +31,10 @@ pub struct Traffic {
     pub share: Share,
     /// The largest share that it has, gets next or was asked to get.
     pub upcoming: Share,
+    /// The share for which a trial leaves it pods.
+    pub on_trial: Option<Share>,
+    /// Whether its users may return to the user's Deployment, once that has its template.
+    pub way_home: Option<WayBack>,
     /// How it was judged.
     pub verdict: Verdict,
 }
@@ -47,7 +52,6 @@ pub enum Verdict {
 
 /// What the release loop may still take back.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Provisional {
     /// The candidate is promoted, and in its watch.
     Promotion,
@@ -92,6 +96,8 @@ pub(super) struct View<'a> {
     pub(super) stable_pods: StablePods,
     pub(super) isolation: Isolation<'a>,
     pub(super) endpoints: u64,
+    /// Whether a deleted pod of the candidate still runs.
+    pub(super) is_terminating: bool,
     pub(super) trouble: Option<Failure>,
     /// Why one of the user's own pods is not ready.
     pub(super) stable_trouble: Option<Failure>,
@@ -262,7 +268,27 @@ impl View<'_> {
 
     /// Whether the next commit has to wait, because the stable pods would fail the candidate's users. A revert does not.
     pub(super) fn is_needed(&self) -> bool {
-        self.provisional == Some(&Provisional::Fix) && self.ready() > 0 && !self.is_approved()
+        matches!(self.provisional, Some(Provisional::Fix | Provisional::Held))
+            && self.ready() > 0
+            && !self.is_approved()
+    }
+
+    /// The share for which a trial leaves the candidate its pods.
+    pub(super) fn on_trial(&self) -> Option<Share> {
+        self.traffic?.on_trial
+    }
+
+    pub(super) fn way_home(&self) -> Option<WayBack> {
+        self.traffic?.way_home
+    }
+
+    /// Whether waiting will hardly bring the candidate's pods up. Pods that have served may crash with the stable ones, as
+    /// when their database is down.
+    pub(super) fn is_hopeless(&self) -> bool {
+        let has_served = self.record.restarts > 0 || self.record.stage.canary().is_some();
+        let shared = self.stable_trouble.as_ref().filter(|_| has_served);
+        let own = self.trouble.as_ref().filter(|it| is_hopeless(it));
+        own.is_some_and(|own| shared.is_none_or(|it| it.reason != own.reason))
     }
 
     /// Whether the user wants no pods, so that a candidate gets none either.

@@ -43,6 +43,8 @@ pub(super) fn all(app: &App, active: Option<&ActivePolicy>) -> Vec<Attention> {
     let Some(policy) = active.map(|active| &active.compiled.policy) else {
         return found;
     };
+    let full = app.publisher.hosts().full_clusters(policy).into_iter();
+    found.extend(full.map(|(_, text)| of_controller(text)));
     for (admin, text) in app.configurations.problems_with(policy) {
         found.push(Attention::new(
             &admin,

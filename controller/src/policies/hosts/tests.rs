@@ -63,3 +63,28 @@ fn candidate_lacks_hosts_only_where_that_is_known() {
         assert_eq!(!known.warnings(policy).is_empty(), warns, "{name}");
     }
 }
+
+#[test]
+fn cluster_is_full_for_a_minute_after_an_overflow() {
+    let (policy, mut known) = (compiled_of(SHOP), KnownHosts::default());
+    for (second, overflows, is_full) in [
+        (0, 7, false),
+        (1, 7, false),
+        (2, 8, true),
+        (61, 8, true),
+        (62, 8, false),
+    ] {
+        let mut gauges = HostGauges::default();
+        gauges.take("cluster.b_80.upstream_cx_overflow", Some(overflows));
+        known.follow(
+            [(0, gauges.finish())].into(),
+            Moment::from_unix_millis(second * 1000),
+        );
+        let full = known.full_clusters(&policy.policy);
+        assert_eq!(
+            full.iter().any(|(_, it)| it.contains("`b:80` is full")),
+            is_full,
+            "{second}"
+        );
+    }
+}

@@ -63,6 +63,7 @@ pub(in crate::releases) fn test(test: &Test, attempt: &Attempt) -> String {
         candidate, stable, ..
     } = attempt;
     let how = match test.lowered_to {
+        Some(Share::SMALLEST) if test.lowers_pods => format!("the pods of {candidate} are stopped"),
         Some(share) => format!("{candidate} is lowered from {} to {share}", test.share),
         None => format!("{stable} serves them instead of {candidate}"),
     };
@@ -72,7 +73,7 @@ pub(in crate::releases) fn test(test: &Test, attempt: &Attempt) -> String {
                 format!("a trial checks whether {stable} has recovered: {how}")
             }
             None => format!(
-                "another job needs the slot, so a trial checks that {stable} can serve its users: {how}"
+                "{stable} is about to get all users, so a trial checks that it can serve them: {how}"
             ),
             Some(result) if result.verdict == TestVerdict::Unchanged => format!(
                 "{stable} serves worse than {candidate}: {} requests failed or were refused",
@@ -98,6 +99,15 @@ pub(in crate::releases) fn test(test: &Test, attempt: &Attempt) -> String {
     };
     let during = of(result.during);
     match result.verdict {
+        TestVerdict::Helped if test.lowers_pods && test.is_tentative => format!(
+            "{found}, but {during} in a trial, which is repeated if the fault returns with the pods of {candidate}"
+        ),
+        TestVerdict::Helped if test.lowers_pods => format!(
+            "{found} beside the pods of {candidate}, but {during} without them, twice in a row: they harm something that both builds use, such as a database"
+        ),
+        TestVerdict::Unchanged if test.lowers_pods => format!(
+            "{found}, and {during} without the pods of {candidate}, so those are started again"
+        ),
         TestVerdict::Helped if test.is_tentative => format!(
             "{found}, but {during} in a trial, which is repeated if the fault returns at {}",
             test.share

@@ -291,6 +291,11 @@ impl MoveContext<'_> {
             {
                 return self.resumed(proposal);
             }
+            (_, Phase::Suspect { .. })
+                if to > from && proposal.after.tests.last().is_some_and(|it| it.lowers_pods) =>
+            {
+                return format!("{candidate} restored to {to}: its pods are ready again");
+            }
             (_, Phase::Suspect { .. }) => format!("{candidate} is unhealthy at {to}"),
             (_, Phase::Probing { .. }) => format!(
                 "rolling back {candidate} from {failed_at} ({from} -> {to}), checking that {stable} can serve its users"

@@ -48,9 +48,13 @@ pub(super) fn facts(
     } else {
         Progress::Unproven
     };
+    let question = question(inputs, now);
+    let is_about_pods =
+        question == Some(Question::AboutPods) || inputs.view.release.pods_on_trial().is_some();
     Some(Facts {
         assessment,
         stranded: match assessment {
+            _ if is_about_pods => None,
             Assessment::Unknown(_) | Assessment::Fired(Trigger::Guardrail | Trigger::Misrouted) => {
                 None
             }
@@ -63,7 +67,7 @@ pub(super) fn facts(
                 Hold::Observing | Hold::StableFailed | Hold::StableBreaker
             )
         }),
-        question: question(inputs, now),
+        question,
         progress,
     })
 }
@@ -141,8 +145,10 @@ fn question(inputs: Inputs<'_>, now: Moment) -> Option<Question> {
         view.release.test().is_none() && view.release.may_fail_back(now, Trigger::Outage);
     let is_job_waiting = preemption::is_requested(trials, now)
         && preemption::way_back(view, observed, diagnosis, trials, now) == WayBack::Unknown;
-    if trials.status(observed).is_stepping_back {
+    if trials.status(observed).is_stepping_back || view.release.pods_on_trial().is_some() {
         Some(Question::BeingAsked)
+    } else if inputs.starvation(now).is_some() {
+        Some(Question::AboutPods)
     } else if may_begin && is_job_waiting {
         Some(Question::ForTakeover)
     } else if may_begin

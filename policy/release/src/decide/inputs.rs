@@ -3,14 +3,15 @@
 use ombre_plan::share::Share;
 
 use crate::checks::StableFault;
-use crate::diagnose::Diagnosis;
+use crate::diagnose::{Diagnosis, pods};
 use crate::duration::Moment;
 use crate::finding::{Check, Count, Finding, Level, Measure, Scope};
-use crate::machine::ResumeTo;
+use crate::machine::{ResumeTo, Starvation};
 use crate::observe::Observations;
 use crate::table::Answer;
 use crate::tick::{Side, Sides};
 use crate::trial::Trials;
+use crate::triggers::Trigger;
 use crate::triggers::relative::is_lower;
 use crate::view::ReleaseView;
 
@@ -43,7 +44,14 @@ impl<'a> Inputs<'a> {
             && view.terms.has_home
             && view.release.phase.resume_to() == ResumeTo::Ramping
             && !(view.terms.is_urgent || view.terms.is_return || view.release.promoted)
-            && self.diagnosis.stable.has_new_fault()
+            && self.diagnosis.stable.new_fault().is_some()
+    }
+
+    /// The reason for a trial without the candidate's pods, if one may begin.
+    pub(crate) fn starvation(self, now: Moment) -> Option<Starvation> {
+        let release = self.view.release;
+        let may_begin = release.test().is_none() && release.may_fail_back(now, Trigger::Test);
+        pods::starvation(self.view, self.observed, &self.diagnosis.stable).filter(|_| may_begin)
     }
 
     /// Whether the clients of long-lived streams have not met the build, although it has had its last share for a while.

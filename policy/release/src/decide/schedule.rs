@@ -234,6 +234,7 @@ impl Schedule {
                 || observed.judge.recent(now, None).newest_stable.absent > 0
                 || inputs.has_unattributed_fault()
                 || inputs.is_home_held()
+                || release.suspension().is_some()
                 || view.is_held_by_caller()
         } else if release.phase.name() == PhaseName::Stable {
             trials.watch_left(view, observed, now, false) == Some(Millis::ZERO)

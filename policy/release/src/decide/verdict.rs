@@ -32,12 +32,13 @@ pub(crate) struct Facts {
     pub(crate) progress: Progress,
 }
 
-/// What only a step back can show.
+/// What only a trial can show.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Question {
     ForTakeover,
     AboutFault,
     AboutRecovery,
+    AboutPods,
     BeingAsked,
     Unanswered,
 }
@@ -111,6 +112,7 @@ pub(crate) fn decide(facts: &Facts) -> Rule {
         (Unknown(_), _) => Rule::NoEvidence,
         (Fired(Trigger::Guardrail | Trigger::Misrouted), _) => Rule::Fault,
         (_, Some(Question::BeingAsked)) => Rule::SteppingBack,
+        (_, Some(Question::AboutPods)) => Rule::Starved,
         (Fired(_), _) if !facts.is_rollback_withheld => Rule::Fault,
         (_, Some(Question::ForTakeover)) => Rule::Takeover,
         (_, Some(Question::AboutFault)) => Rule::UncomparedFault,

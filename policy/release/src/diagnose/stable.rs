@@ -124,9 +124,9 @@ impl StableDiagnosis {
         self.last_seen.is_some()
     }
 
-    /// Whether the candidate's process may be what makes it fail.
-    pub(crate) const fn has_new_fault(&self) -> bool {
-        self.new_fault.is_some()
+    /// Its harmed requests, if the candidate's process may be what makes it fail.
+    pub(crate) const fn new_fault(&self) -> Option<Count> {
+        self.new_fault
     }
 
     /// Whether its failures are known not to be those of an idle slot, such as stale connections.

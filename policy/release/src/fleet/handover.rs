@@ -8,7 +8,7 @@ use ombre_plan::share::Share;
 use super::proposal::Proposal;
 use super::room::{is_queueing, saturation};
 use crate::decide::{Inputs, Schedule, promotion};
-use crate::diagnose::declarations;
+use crate::diagnose::{declarations, pods};
 use crate::duration::{Millis, Moment};
 use crate::finding::Level;
 use crate::machine::{Action, Alert, Event, Evidence, Phase, PhaseName, Release, Retry, StableNow};
@@ -32,6 +32,10 @@ pub(super) fn evidence(inputs: Inputs<'_>, rule: Option<Rule>, now: Moment) -> E
         findings: view.findings(),
         rule,
         trial: trials.order(view, observed),
+        suspects_pods: pods::are_suspected(view, observed, &inputs.diagnosis.stable),
+        starvation: inputs
+            .starvation(now)
+            .filter(|_| rule == Some(Rule::Starved)),
         uncompared: trials.faults.shown(),
         stable: match view.has_deadline() {
             true if outage::is_stable_surely_out(observed, now)

@@ -345,6 +345,10 @@ impl Member {
         )
     }
 
+    pub(super) fn way_home(&self, now: Moment) -> Option<WayBack> {
+        preemption::way_home(self.way_back(now), &self.stages.trials)
+    }
+
     /// The rest of the watch, once the build is promoted. It is zero while failed requests, a pause or a blackout prolong
     /// it, and `None` when it is over.
     #[must_use]

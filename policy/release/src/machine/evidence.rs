@@ -102,7 +102,10 @@ impl Step<'_> {
             self.release.shared_fault = None;
         }
         let is_lowered = self.release.is_lowered();
+        let is_suspended = self.release.suspension().is_some();
         match &mut self.release.phase {
+            // It begins again at its weight, which may be above the first step.
+            Phase::Ramping { .. } if is_suspended => {}
             Phase::Suspect {
                 share,
                 resume_to,

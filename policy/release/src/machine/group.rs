@@ -23,6 +23,7 @@ impl Step<'_> {
                     *origin = None;
                 }
             }
+            GroupMove::Follow { share, .. } if self.lacks_pods_for(*share) => {}
             GroupMove::Follow { share, .. } => self.follow_share(*share),
         }
     }

@@ -260,11 +260,17 @@ impl Release {
 
     /// What Envoys do in this state.
     #[must_use]
-    pub const fn decision(&self) -> ReleaseDecision {
+    pub fn decision(&self) -> ReleaseDecision {
+        // Open pages and testers would reach a candidate without pods.
+        let has_no_pods = self.suspension().is_some();
         ReleaseDecision {
             decision_id: self.decision_id,
-            share: self.phase.share(),
-            degraded: matches!(self.phase.owner(), WriteOwner::Stable),
+            share: if has_no_pods {
+                Share::ZERO
+            } else {
+                self.phase.share()
+            },
+            degraded: has_no_pods || self.phase.owner() == WriteOwner::Stable,
             shadow: match self.phase {
                 Phase::Verifying { shadow, .. } => shadow,
                 _ => Share::ZERO,

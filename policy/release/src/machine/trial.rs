@@ -26,7 +26,7 @@ const DAY: Millis = Millis::from_secs(86_400);
 /// with the step once more.
 const MAX_ONSET_DELAY: Millis = Millis::from_secs(20);
 /// A fault that comes with the candidate's users is found again within this time of their return.
-const MAX_RELAPSE_DELAY: Millis = Millis::from_secs(45);
+pub(super) const MAX_RELAPSE_DELAY: Millis = Millis::from_secs(45);
 
 impl Release {
     /// The trial under way.
@@ -76,6 +76,9 @@ impl Release {
 impl Step<'_> {
     pub(super) fn begin_trial(&mut self) {
         let test = match self.evidence.trial.moves {
+            TrialMove::Retest if let Some(fault) = self.evidence.starvation => {
+                Some(self.trial_without_pods(fault))
+            }
             TrialMove::Retest => self.next_retest(),
             TrialMove::StepBack { question, share } => Some(self.next_step_back(question, share)),
         };
@@ -153,14 +156,21 @@ impl Step<'_> {
             } else {
                 self.begin_rollback(cause);
             }
+        } else if test.lowers_pods {
+            // The users return step by step, as new pods become ready. No request could outdate the old ones' failures.
+            self.actions.push(Action::ForgetEvidence);
         } else if test.lowered_to.is_some() && self.controls_share(test) {
             self.set_trial_share(test.share);
-            if self.is_stepping_back()
-                && let Phase::Suspect { quiet, .. } = &mut self.release.phase
-            {
-                // The step back itself is no breach, so the next quiet judgement ends the suspicion.
-                *quiet = Some(self.context.now.before(QUIET));
+            if self.is_stepping_back() {
+                self.end_suspicion();
             }
+        }
+    }
+
+    /// The move of a trial is no breach, so the next quiet judgement ends the suspicion.
+    pub(super) const fn end_suspicion(&mut self) {
+        if let Phase::Suspect { quiet, .. } = &mut self.release.phase {
+            *quiet = Some(self.context.now.before(QUIET));
         }
     }
 
@@ -184,6 +194,7 @@ impl Step<'_> {
             since: self.context.now,
             share: self.release.phase.share(),
             lowered_to: Some(lowered_to),
+            lowers_pods: false,
             before,
             usual: Count::default(),
             is_tentative: false,
@@ -216,7 +227,7 @@ impl Step<'_> {
             && release.target == release.phase.share();
         self.evidence.trial.is_enabled
             && release.test().is_none()
-            && self.evidence.stable != StableNow::Out
+            && (self.evidence.stable != StableNow::Out || self.evidence.suspects_pods)
             && release.may_fail_back(self.context.now, Trigger::Test)
             && !(self.context.policy.sync_log || release.promoted || is_set_by_operator)
     }
@@ -243,12 +254,16 @@ impl Step<'_> {
             _ => return None,
         };
         let subject = finding.subject();
+        // At 100%, nothing shows that the stable pods fail too.
+        let lowers_pods =
+            self.evidence.suspects_pods && lowered_to.is_some() && share < Share::FULL;
         self.release.tested(&subject).is_none().then(|| Test {
             is_tentative: lowered_to.is_some() && self.may_be_coincidence(&subject),
             subject,
             since: self.context.now,
             share,
             lowered_to,
+            lowers_pods,
             before: finding.candidate,
             usual: finding.reference,
             result: None,
@@ -264,15 +279,21 @@ impl Step<'_> {
             return is_later_than(MAX_ONSET_DELAY);
         }
         // The steps follow each other so closely that a transient fault often begins with one.
-        let mut helped = self.release.tests_with(TestVerdict::Helped);
-        !helped.any(|it| it.subject == *subject) || is_later_than(MAX_RELAPSE_DELAY)
+        let own = self
+            .release
+            .tests
+            .iter()
+            .filter(|it| it.subject == *subject);
+        let mut verdicts = own.filter_map(|it| Some(it.result?.verdict));
+        let last = verdicts.rfind(|it| *it != TestVerdict::Inconclusive);
+        last != Some(TestVerdict::Helped) || is_later_than(MAX_RELAPSE_DELAY)
     }
 
     const fn is_stepping_back(&self) -> bool {
         matches!(self.evidence.trial.moves, TrialMove::StepBack { .. })
     }
 
-    fn set_trial_share(&mut self, share: Share) {
+    pub(super) fn set_trial_share(&mut self, share: Share) {
         self.release.phase = Phase::Suspect {
             share,
             resume_to: self.release.phase.resume_to(),

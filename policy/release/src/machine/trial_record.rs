@@ -21,6 +21,9 @@ pub struct Test {
     /// The share to which it takes the step back. `None` if it moves one user or route.
     #[schemars(with = "Option<Percent>")]
     pub lowered_to: Option<Share>,
+    /// Whether a workload's pods are lowered with its share. At the smallest share, it has none.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub lowers_pods: bool,
     /// The candidate's requests before it.
     pub before: Count,
     /// What is usual for such requests.

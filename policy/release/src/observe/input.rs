@@ -41,6 +41,9 @@ pub struct Samples {
     /// By service, the largest share for which a candidate that ombre scales has ready pods.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub capacities: BTreeMap<String, Share>,
+    /// By service, what the pods of such a candidate are ready for.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub pods: BTreeMap<String, PodState>,
     /// By cluster, for each cluster that has a breaker.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub clusters: BTreeMap<String, Sample>,
@@ -65,6 +68,16 @@ pub struct Samples {
     /// Whether the samples were taken between two ticks, and cover only the time since the last tick.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub early: bool,
+}
+
+/// A state of a workload's pods that a trial waits for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum PodState {
+    /// The candidate's pods that the running trial gives up have ended.
+    Lowered,
+    /// The stable pods run the promoted build, and wait for its users.
+    Replaced,
 }
 
 /// What both versions of a release did.

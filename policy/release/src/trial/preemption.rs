@@ -1,5 +1,5 @@
 //! Whether another job may roll a candidate back, to deploy to its slot. Nothing can revert that move, so the stable
-//! version first has to serve the candidate's users no worse.
+//! version first has to serve the candidate's users no worse. The same goes for the new pods of a promoted workload.
 
 use super::Trials;
 use super::step_back::is_stable_worse;
@@ -42,9 +42,14 @@ pub(crate) fn way_back(
     now: Moment,
 ) -> WayBack {
     let recent = observed.availability.after(now.before(WINDOW));
+    // A job gives up, but pods keep asking.
+    let lifetime = match trials.is_stable_replaced() {
+        true => trials.faults.backoff(),
+        false => WINDOW,
+    };
     if outage::is_stable_out(observed, now)
         || is_stable_worse(recent)
-        || trials.faults.concluded_within(WINDOW, now) == Some(Conclusion::StableWorse)
+        || trials.faults.concluded_within(lifetime, now) == Some(Conclusion::StableWorse)
     {
         return WayBack::Worse;
     }
@@ -84,6 +89,14 @@ pub(crate) fn way_back(
     } else {
         WayBack::Worse
     }
+}
+
+/// The way back to replaced stable pods. Once they have been worse, only another trial clears them.
+pub(crate) fn way_home(way_back: WayBack, trials: &Trials) -> Option<WayBack> {
+    let is_cleared = way_back == WayBack::Safe && trials.step_back().is_some();
+    let is_worse = trials.faults.was_stable_worse() && !is_cleared;
+    let way = if is_worse { WayBack::Worse } else { way_back };
+    trials.is_stable_replaced().then_some(way)
 }
 
 /// Whether a job waits for the candidate's slot.

@@ -21,6 +21,7 @@ const CONFIRMATION: Millis = Millis::from_secs(90);
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct Retest {
+    began: Moment,
     diverted: Count,
     last_request: Moment,
     /// A user's hits per second before the trial. Reports may omit the user's good requests, but not the others.
@@ -32,6 +33,18 @@ pub(super) struct Retest {
 }
 
 impl Retest {
+    /// A trial that lowers pods begins when those have ended.
+    pub(super) fn begin(stored: &Test, now: Moment) -> Self {
+        Self {
+            began: if stored.lowers_pods {
+                now
+            } else {
+                stored.since
+            },
+            ..Self::default()
+        }
+    }
+
     /// Adds a tick with its diverted requests. Returns the conclusion with the moved requests, once there is one.
     pub(super) fn observe(
         &mut self,
@@ -41,7 +54,7 @@ impl Retest {
         diverted: &[Row],
     ) -> Option<(Conclusion, Count)> {
         let now = observed.ticked;
-        let elapsed = now.since(stored.since);
+        let elapsed = now.since(self.began);
         let settings = &view.spec.settings;
         let measure = stored.subject.measure;
         self.note_starting_point(view, observed, stored);
@@ -76,7 +89,7 @@ impl Retest {
         stored: &Test,
     ) -> (Option<Conclusion>, Count) {
         let (now, settings) = (observed.ticked, &view.spec.settings);
-        let elapsed = now.since(stored.since);
+        let elapsed = now.since(self.began);
         let count_newest = |requests| {
             let measure = stored.subject.measure;
             observed
@@ -90,7 +103,8 @@ impl Retest {
         if moved.trials > 0 {
             self.last_request = now;
         }
-        if view.has_deadline() && is_harmful(observed, stored) {
+        // Without pods, the users could not return at once.
+        if view.has_deadline() && !stored.lowers_pods && is_harmful(observed, stored) {
             return (Some(Conclusion::StableWorse), moved);
         }
         if self.is_relieved {

@@ -10,11 +10,12 @@ use ombre_plan::outcomes::{
     Batch, Content, Ending, ExpectedChange, Fingerprint, Latency, MissedFile, NamedUnits, Outcome,
     OutcomeDetails, Remark, SampleStep, Sampler, Shape, Tally, sample_of, statuses_of,
 };
+use ombre_plan::share::Share;
 use ombre_release::breaker::ClusterChange;
 use ombre_release::builds::{BuildCommand, BuildRequest, Slots};
 use ombre_release::duration::{Millis, Moment};
 use ombre_release::fleet::{
-    Circumstances, Fleet, Member, Proposal, ReleaseSamples, ReleaseSpec, Samples,
+    Circumstances, Fleet, Member, PodState, Proposal, ReleaseSamples, ReleaseSpec, Samples,
 };
 use ombre_release::machine::{Action, Alert, Diversion, PhaseName};
 use ombre_release::samples::{Details, Outcomes, Sample, rows_of};
@@ -121,6 +122,9 @@ pub(crate) struct Site {
     pub(crate) route: &'static str,
     /// Whether filters report. Otherwise there are only Envoy's statistics.
     pub(crate) has_outcomes: bool,
+    /// Those of a workload.
+    pub(crate) capacity: Option<Share>,
+    pub(crate) pods: Option<PodState>,
     declared: Vec<ExpectedChange>,
     slots: Slots,
     salt: u64,
@@ -145,6 +149,8 @@ impl Site {
             batch: Batch::default(),
             route: SERVICE,
             has_outcomes: true,
+            capacity: None,
+            pods: None,
             declared: Vec::new(),
             slots,
             salt: Random(seed).next(),
@@ -366,6 +372,8 @@ impl Site {
                 critical: BTreeMap::new(),
             }),
             interval: Millis::from_secs(1),
+            capacities: self.capacity.map(of_service).unwrap_or_default(),
+            pods: self.pods.map(of_service).unwrap_or_default(),
             ..Samples::default()
         };
         if self.has_outcomes {

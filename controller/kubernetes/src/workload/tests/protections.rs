@@ -1,15 +1,18 @@
 //! What a workload shares with slots.
 
+use ombre_plan::share::Share;
+use ombre_release::fleet::{PodState, WayBack};
 use ombre_release::samples::Sum;
 use serde_json::{Value, json};
 
-use super::cluster::CANDIDATE;
-use super::committed;
+use super::cluster::{CANDIDATE, STABLE};
 use super::simulation::{Event, Simulation, WORKLOAD};
+use super::{HOLDS, committed};
 use crate::document::{self, Origin};
 use crate::settings::Hold;
 use crate::testing::{key, settings};
 use crate::track::Track;
+use crate::workload::Provisional;
 
 fn origin(run: &Simulation) -> Origin {
     Origin::of(&run.world.in_force[1].text).unwrap()
@@ -97,6 +100,66 @@ fn failed_build_is_not_drained_beside_failing_stable_pods() {
         run.apply(Event::RollBack);
         run.rounds(10);
         assert_eq!(run.cluster.pods[CANDIDATE].is_empty(), are_failing);
+    }
+}
+
+/// Begins or ends a trial at this share, and lets the operator follow.
+fn set_trial(run: &mut Simulation, percent: u8, is_running: bool) {
+    let (_, traffic) = run.traffic.as_mut().unwrap();
+    traffic.share = Share::whole_percent(percent);
+    traffic.on_trial = is_running.then_some(traffic.share);
+    run.apply(Event::Deliver);
+    run.rounds_without(Event::Judge, 12);
+}
+
+#[test]
+fn trial_lowers_the_pods_with_the_share_and_without_a_drain() {
+    for (percent, pods, is_guilty) in [(0, 0, true), (0, 0, false), (25, 1, false)] {
+        let mut run = Simulation::new(Hold::Admission);
+        run.world.apply(&WORKLOAD.replace("drain: 2s", "drain: 1m"));
+        run.apply(Event::Commit("v1"));
+        run.until("Progressing");
+        run.rounds_without(Event::Judge, 10);
+        assert_eq!((run.cluster.ready(CANDIDATE), run.pass.pods.len()), (2, 0));
+
+        set_trial(&mut run, percent, true);
+        assert_eq!(run.cluster.pods[CANDIDATE].len(), pods);
+        assert_eq!(run.pass.pods[&key().service()], PodState::Lowered);
+        if is_guilty {
+            run.apply(Event::RollBack);
+            run.until("FailedBack FailedBack: it fails");
+        } else {
+            set_trial(&mut run, percent, false);
+            assert_eq!(run.cluster.ready(CANDIDATE), 2);
+            run.until("Stable Stable");
+        }
+    }
+}
+
+#[test]
+fn next_commit_leaves_the_only_working_pods_alone() {
+    let mut run = committed(Hold::Admission, "v1", "Progressing");
+    run.provisional = Some(Provisional::Held);
+    run.apply(Event::Commit("v2"));
+    run.rounds_without(Event::Judge, 30);
+    assert!(run.state().contains("roll it back"), "{}", run.state());
+    assert_eq!(run.cluster.pods[CANDIDATE][0].0, "v1");
+}
+
+#[test]
+fn users_stay_on_the_candidate_while_the_new_pods_fail() {
+    for (hold, next) in HOLDS.into_iter().flat_map(|it| [(it, "v1"), (it, "v2")]) {
+        let mut run = committed(hold, "v1", "Promoted");
+        run.way_home = WayBack::Worse;
+        run.until("Finishing StableFailing");
+        run.rounds(5);
+        run.apply(Event::Commit(next));
+        run.rounds(30);
+        assert!(run.state().contains("StableFailing"), "{}", run.state());
+        assert_eq!((run.served, run.cluster.image(STABLE)), (Share::FULL, next));
+
+        run.way_home = WayBack::Safe;
+        run.until("Stable Stable");
     }
 }
 

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use ombre_plan::document::Revision;
 use ombre_plan::share::Share;
+use ombre_release::fleet::{PodState, WayBack};
 use serde_json::json;
 
 use super::cluster::{CANDIDATE, Cluster, STABLE};
@@ -67,6 +68,8 @@ pub(super) struct Simulation {
     pub(super) may_strand_users: bool,
     pub(super) provisional: Option<Provisional>,
     pub(super) stable_pods: StablePods,
+    /// What a trial finds of the replaced stable pods.
+    pub(super) way_home: WayBack,
     seen: MeshObjects,
     operator: Operator,
     claims: Claims,
@@ -87,6 +90,7 @@ impl Simulation {
             writes: 0,
             provisional: None,
             stable_pods: StablePods::default(),
+            way_home: WayBack::Safe,
             may_strand_users: false,
             seen: MeshObjects::new(),
             operator: operator(hold),
@@ -191,7 +195,9 @@ impl Simulation {
             .map(|(_, traffic)| (key().service(), traffic.clone()))
             .collect();
         let [published, applied] = self.revisions.map(|number| [Revision::new(number); 2]);
+        let provisional = self.provisional.clone().map(|it| (key().service(), it));
         let inputs = Inputs {
+            provisional: &BTreeMap::from_iter(provisional),
             objects: &self.seen,
             claims: &self.claims,
             traffic: &traffic,
@@ -200,10 +206,7 @@ impl Simulation {
             applied,
             now: self.now,
         };
-        let provisional = self.provisional.clone().map(|it| (key().service(), it));
-        self.pass = self
-            .operator
-            .pass_with(&inputs, &BTreeMap::from_iter(provisional));
+        self.pass = self.operator.pass(&inputs);
         let seen = |name, field| {
             self.seen[&DEPLOYMENT]
                 .get(&key().sibling(name))
@@ -293,6 +296,8 @@ impl Simulation {
                 build: build.id(),
                 share: Share::whole_percent(25),
                 upcoming: Share::whole_percent(50),
+                on_trial: None,
+                way_home: None,
                 verdict: Verdict::Open,
             };
             self.traffic = Some((build, traffic));
@@ -301,6 +306,10 @@ impl Simulation {
 
     /// Judges what the candidate's pods run, whatever the build is called.
     fn judge(&mut self) {
+        let is_replaced = self.pass.pods.get(&key().service()) == Some(&PodState::Replaced);
+        if let Some((_, traffic)) = &mut self.traffic {
+            traffic.way_home = is_replaced.then_some(self.way_home);
+        }
         let Some((_, traffic)) = self
             .traffic
             .as_mut()
@@ -308,7 +317,9 @@ impl Simulation {
         else {
             return;
         };
-        let (image, _) = &self.cluster.pods[CANDIDATE][0];
+        let Some((image, _)) = self.cluster.pods[CANDIDATE].first() else {
+            return;
+        };
         if image == "broken" {
             self.fail_back();
         } else if traffic.share == Share::FULL {

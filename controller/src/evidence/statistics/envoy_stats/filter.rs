@@ -44,6 +44,6 @@ fn counters() -> String {
 pub fn pushed_filter() -> String {
     let counters = counters();
     format!(
-        "(cluster\\..+\\.({counters}|membership_total|membership_healthy)|vhost\\..+\\.route\\..+|server\\.(uptime|live)|server\\.state|http\\..+\\.no_cluster)"
+        "(cluster\\..+\\.({counters}|membership_total|membership_healthy|upstream_(cx|rq_pending|rq_active)_overflow)|vhost\\..+\\.route\\..+|server\\.(uptime|live)|server\\.state|http\\..+\\.no_cluster)"
     )
 }

@@ -17,6 +17,7 @@ const MARK: char = '\0';
 #[serde(default)]
 struct Extras {
     hosts: Arc<EnvoyHosts>,
+    overflows: BTreeMap<u32, u64>,
     /// The signs that are not all zero, by the name of their cluster or route.
     clusters: BTreeMap<String, Signs>,
     routes: BTreeMap<String, Signs>,
@@ -30,6 +31,7 @@ pub(super) fn serialize<S: Serializer>(scrape: &Scrape, serializer: S) -> Result
     }
     let extras = Extras {
         hosts: Arc::clone(&scrape.hosts),
+        overflows: scrape.hosts.overflows.clone(),
         clusters: gathered(&scrape.clusters),
         routes: gathered(&scrape.routes),
     };
@@ -52,6 +54,7 @@ pub(super) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<
     });
     if let Some(extras) = extras {
         scrape.hosts = extras.hosts;
+        Arc::make_mut(&mut scrape.hosts).overflows = extras.overflows;
         spread(&extras.clusters, &mut scrape.clusters);
         spread(&extras.routes, &mut scrape.routes);
     }

@@ -58,6 +58,9 @@ fn example(rule: Rule) -> Facts {
         Rule::SteppingBack => {
             with(|it| (it.assessment, it.question) = (FIRED, Some(Question::BeingAsked)))
         }
+        Rule::Starved => {
+            with(|it| (it.assessment, it.question) = (FIRED, Some(Question::AboutPods)))
+        }
         Rule::SharedFault => Facts {
             assessment: SHARED,
             ..example(Rule::Deadline)

@@ -8,8 +8,8 @@ use crate::duration::Moment;
 use crate::fleet::proposal::Proposal;
 use crate::judge::Assessment;
 use crate::machine::{Action, Hold};
-use crate::observe::Samples;
 use crate::observe::contract::Intake;
+use crate::observe::{PodState, Samples};
 use crate::spec::ReleaseSpec;
 use crate::tick::Side;
 use crate::view::ReleaseView;
@@ -191,6 +191,14 @@ impl Member {
         stages
             .observed
             .observe_hosts(view, samples, assessment, now);
+    }
+
+    pub(in crate::fleet) fn observe_pods(&mut self, pods: Option<PodState>, now: Moment) {
+        self.stages.trials.observe_pods(pods, now);
+        // A pod holds its connections until it has ended.
+        if self.release.pods_on_trial().is_some() && pods != Some(PodState::Lowered) {
+            self.stages.observed.judge.note_move(now, true);
+        }
     }
 
     pub(in crate::fleet) const fn set_preemption_request(&mut self, at: Option<Moment>) {
