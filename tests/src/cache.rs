@@ -35,6 +35,19 @@ impl Cache {
     /// # Errors
     /// When there is none, or it cannot be started.
     pub fn nginx(server: SocketAddr, dir: &Path) -> Result<Self> {
+        Self::nginx_with(server, dir, "", "proxy_cache all;")
+    }
+
+    /// The same with these parameters of `listen`, and these directives in place of the cache.
+    ///
+    /// # Errors
+    /// As there.
+    pub fn nginx_with(
+        server: SocketAddr,
+        dir: &Path,
+        listen: &str,
+        directives: &str,
+    ) -> Result<Self> {
         let port = Port::free()?;
         let dir = dir.join("nginx-cache");
         fs::create_dir_all(&dir)?;
@@ -43,9 +56,9 @@ impl Cache {
         let config = format!(
             "daemon off; master_process off; pid pid;\nevents {{}}\nhttp {{ access_log off; {}\n\
              proxy_cache_path store keys_zone=all:1m use_temp_path=off;\n\
-             server {{ listen {}; location / {{\n\
-             proxy_pass http://{server}; proxy_http_version 1.1; proxy_set_header connection '';\n\
-             proxy_set_header host $host; proxy_cache all; }} }} }}\n",
+             server {{ listen {} {listen}; {directives}\n\
+             proxy_http_version 1.1; proxy_set_header connection '';\n\
+             proxy_set_header host $host; location / {{ proxy_pass http://{server}; }} }} }}\n",
             folders.join(" "),
             port.address(),
         );

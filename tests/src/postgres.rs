@@ -55,6 +55,21 @@ impl Postgres {
         )
     }
 
+    /// Starts one at this address, where the role `shop` has this password. Only a test with a network of its own may call
+    /// this.
+    ///
+    /// # Errors
+    /// As [`Postgres::start`].
+    pub fn for_shop(host: &str, password: &str) -> Result<Self> {
+        let mut server = Self::listening(&[host])?;
+        let rules = server.dir.path().join("data/pg_hba.conf");
+        let known = fs::read_to_string(&rules)?;
+        fs::write(rules, known + "host all shop samenet password\n")?;
+        server.execute(&format!("CREATE ROLE shop LOGIN PASSWORD '{password}'"))?;
+        server.restart()?;
+        Ok(server)
+    }
+
     /// Starts one that listens on the loopback, with a certificate of this authority, for clients with this password.
     ///
     /// # Errors

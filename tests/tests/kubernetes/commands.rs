@@ -1,7 +1,8 @@
 //! An operator who has only `kubectl`.
 
 use anyhow::{Result, ensure};
-use ombre_tests::release::text;
+use ombre_tests::poll::eventually;
+use ombre_tests::release::{LONG, text};
 
 use super::team::{CHECKOUT, Team};
 
@@ -28,6 +29,17 @@ async fn annotation_promotes_up_to_an_approval_and_rolls_back() -> Result<()> {
         team.prints(events, event).await?;
     }
     team.prints(share, "75").await?;
+    for (verb, is_paused) in [("pause", true), ("resume", false)] {
+        team.shell(&annotate(&format!("{verb} {revision}"))).await?;
+        eventually(LONG, verb, async || {
+            let status = team
+                .shell("kubectl -n shop get release checkout -o jsonpath={.status.conditions}")
+                .await?;
+            ensure!(status.contains("resume") == is_paused, status);
+            Ok(())
+        })
+        .await?;
+    }
 
     team.shop.controller.pod.process().kill()?;
     team.shell(&annotate(&format!("rollback {revision} wrong prices")))

@@ -5,6 +5,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
+use ombre_tests::cache::Cache;
 use ombre_tests::client::{Answer, Ask};
 use ombre_tests::feed::Feed;
 use ombre_tests::poll::eventually;
@@ -12,7 +13,7 @@ use ombre_tests::ports::Port;
 use ombre_tests::process::{Group, Process};
 use ombre_tests::release::{LONG, SHOP};
 use ombre_tests::stack::{Setup, Stack};
-use ombre_tests::test_ca::Identity;
+use ombre_tests::test_ca::{Identity, TestCa};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::task::JoinSet;
@@ -64,7 +65,8 @@ async fn ask_from(peer: [u8; 4], stack: &Stack, request: &Ask) -> Result<String>
     Ok(response.to_lowercase())
 }
 
-/// Keeps WebSockets and gRPC calls open, answers `/slow` after a second, and everything else at once.
+/// Speaks only HTTP/1.1. It keeps WebSockets and gRPC calls open, answers `/slow` after a second, sends the body of `/late`
+/// after a second, and everything else at once.
 async fn serve_streams(listener: TcpListener) -> Result<()> {
     let mut connections = JoinSet::new();
     loop {
@@ -75,7 +77,17 @@ async fn serve_streams(listener: TcpListener) -> Result<()> {
             if head.contains("/slow") {
                 tokio::time::sleep(Duration::from_secs(1)).await;
             }
+            if head.contains("/late") {
+                stream
+                    .write_all(b"HTTP/1.1 200 OK\r\ncontent-length: 4\r\n")
+                    .await?;
+                stream
+                    .write_all(b"content-type: text/event-stream\r\n\r\n")
+                    .await?;
+                tokio::time::sleep(Duration::from_secs(1)).await;
+            }
             let response = match () {
+                () if head.contains("/late") => "data",
                 () if head.contains("grpc") => "",
                 () if head.contains("websocket") => {
                     "HTTP/1.1 101 OK\r\nconnection: upgrade\r\nupgrade: websocket\r\n\r\n"
@@ -97,6 +109,18 @@ async fn with_streams(test: impl AsyncFnOnce(&mut Stack, String) -> Result<()>) 
     }
 }
 
+async fn open_websocket(stack: &Stack) -> Result<BufReader<TcpStream>> {
+    let upgrade = for_v2("/shop/a").header("connection", "upgrade");
+    let mut stream = BufReader::new(TcpStream::connect(stack.envoy.address()).await?);
+    stream
+        .write_all(&upgrade.header("upgrade", "websocket").encode())
+        .await?;
+    let mut status = String::new();
+    stream.read_line(&mut status).await?;
+    ensure!(status.contains(" 101 "), status);
+    Ok(stream)
+}
+
 async fn requests_pass_beside_websockets(count: usize, limits: &str) -> Result<()> {
     with_streams(async |stack, v2| {
         publish(
@@ -106,16 +130,9 @@ async fn requests_pass_beside_websockets(count: usize, limits: &str) -> Result<(
             &format!("{v2}, circuit_breakers: {limits}"),
         )?;
         gets(stack, &for_v2("/shop/a"), 202).await?;
-        let upgrade = for_v2("/shop/a").header("connection", "upgrade");
-        let upgrade = upgrade.header("upgrade", "websocket").encode();
         let mut open = Vec::new();
         for _ in 0..count {
-            let mut stream = BufReader::new(TcpStream::connect(stack.envoy.address()).await?);
-            stream.write_all(&upgrade).await?;
-            let mut status = String::new();
-            stream.read_line(&mut status).await?;
-            ensure!(status.contains(" 101 "), "after {}: {status}", open.len());
-            open.push(stream);
+            open.push(open_websocket(stack).await?);
         }
         let answer = stack.ask(&for_v2("/shop/a")).await?;
         ensure!(answer.status == 202, "{}", answer.seen());
@@ -127,6 +144,76 @@ async fn requests_pass_beside_websockets(count: usize, limits: &str) -> Result<(
 #[tokio::test]
 async fn streams_do_not_starve_requests() -> Result<()> {
     requests_pass_beside_websockets(20, "{ connections: 4, requests: 4 }").await
+}
+
+#[tokio::test]
+async fn websocket_reaches_an_http2_cluster_over_http1() -> Result<()> {
+    with_streams(async |stack, v2| {
+        publish(stack, SHOP, "", &format!("{v2}, http2: true"))?;
+        let twin = r"^cluster\.ombre_upgrades_demo_v2\.upstream_rq_total$";
+        eventually(LONG, "it opens through the twin", async || {
+            open_websocket(stack).await?;
+            ensure!(stack.envoy.sum(twin).await? > 0);
+            Ok(())
+        })
+        .await
+    })
+    .await
+}
+
+#[tokio::test]
+async fn full_cluster_is_named() -> Result<()> {
+    with_streams(async |stack, v2| {
+        publish(
+            stack,
+            SHOP,
+            "",
+            &format!("{v2}, circuit_breakers: {{ connections: 1 }}"),
+        )?;
+        gets(stack, &for_v2("/shop/a"), 202).await?;
+        eventually(LONG, "the status names it", async || {
+            let slow = for_v2("/shop/slow");
+            tokio::try_join!(stack.ask(&slow), stack.ask(&slow))?;
+            let status = stack.controller.cli(&["status"])?.output()?.stdout;
+            let status = String::from_utf8(status)?;
+            ensure!(status.contains("the cluster `demo_v2` is full"), status);
+            Ok(())
+        })
+        .await
+    })
+    .await
+}
+
+#[tokio::test]
+async fn application_behind_nginx_sees_https_and_the_client() -> Result<()> {
+    with_gateway(async |stack| {
+        let minting = SHOP.replace("{ header: x-user-id }", "mint");
+        let splitting = format!("{minting}    rollout: {{ candidate: v2, weight: 50 }}\n");
+        publish(stack, &splitting, "trusted_proxies: [127.0.0.2]", &at(stack.v2.address()))?;
+        let (ca, dir) = (TestCa::new()?, stack.dir().display().to_string());
+        ca.issue(stack.dir(), "edge", "shop.example.com")?;
+        std::fs::write(stack.dir().join("edge-ca.pem"), ca.pem())?;
+        let directives = format!(
+            "ssl_certificate {dir}/edge.pem; ssl_certificate_key {dir}/edge.key; proxy_bind 127.0.0.2;
+            proxy_set_header x-forwarded-proto $scheme; proxy_set_header x-forwarded-for $proxy_add_x_forwarded_for;"
+        );
+        let nginx = Cache::nginx_with(stack.envoy.address(), stack.dir(), "ssl", &directives)?;
+        eventually(LONG, "it does", async || {
+            let mut curl = Command::new("curl");
+            curl.args(["-sSi", "--interface", "127.0.0.7", "-H", "x-forwarded-for: 198.51.100.1"]);
+            curl.args(["--cacert", &format!("{dir}/edge-ca.pem")]);
+            curl.args(["--connect-to", &format!("::{}", nginx.address())]);
+            curl.arg("https://shop.example.com/shop/a");
+            let output = tokio::task::spawn_blocking(move || curl.output()).await??;
+            let seen = String::from_utf8([output.stdout, output.stderr].concat())?;
+            for part in [r#""x-forwarded-proto":"https""#, r#""x-forwarded-for":"127.0.0.7""#, "; Secure"] {
+                ensure!(seen.contains(part), seen);
+            }
+            Ok(())
+        })
+        .await
+    })
+    .await
 }
 
 #[tokio::test]
@@ -175,6 +262,8 @@ async fn route_has_its_own_timeout_and_the_log_names_callers() -> Result<()> {
         let listener = "timeout: 200ms, access_log: all";
         publish(stack, &SHOP.replace("routes: [", export), listener, &v2)?;
         gets(stack, &for_v2("/shop/slow"), 504).await?;
+        let stream = stack.ask(&for_v2("/shop/late")).await?;
+        ensure!(stream.body == b"data", "{}", stream.seen());
         let old_app = for_v2("/export/slow").header("user-agent", "app/1.0");
         let offering_tls = old_app.header("connection", "upgrade");
         gets(stack, &offering_tls.header("upgrade", "TLS/1.2"), 202).await?;

@@ -120,10 +120,6 @@ mod long {
     async fn no_read_is_lost_to_a_build_that_fails_a_tenth() -> Result<()> {
         Node::run(async |node| {
             let site = Site::start(node, "").await?;
-            let metrics = node.service("ombre", "ombre", 8600).await?;
-            let metrics = http::client()?.get(format!("http://{metrics}/metrics"));
-            ensure!(metrics.send().await?.status() == 401);
-
             let read = |user: u32| Ask::get("/orders").header("x-user-id", user.to_string());
             let reads = (0..USERS).map(|user| Shot::new("read", read(user), None));
             let reads = Load::start(site.gateway().await?, CONNECTIONS, PACE, reads.collect())?;

@@ -10,7 +10,6 @@ use ombre_tests::http;
 use ombre_tests::kubernetes::{Kind, Node};
 use ombre_tests::load::{Load, Report, Shot};
 use ombre_tests::poll::eventually;
-use ombre_tests::release::LONG;
 use ombre_tests::test_ca::TestCa;
 use ombre_tests::upstream::{Counts, UPLOAD_HEADER};
 use serde_json::{Value, json};
@@ -145,18 +144,24 @@ impl<'n> Site<'n> {
 
     /// Waits until every pod of the gateway gives 20 users this version.
     pub(super) async fn serves(&self, version: &str) -> Result<()> {
-        eventually(LONG, &format!("all users get {version}"), async || {
-            let mut addresses = vec![self.gateway().await?];
-            let pods = self.node.pods("ombre", GATEWAY).await?;
-            addresses.extend(pods.iter().map(|(_, ip)| SocketAddr::new(*ip, 8080)));
-            for address in addresses {
-                for user in 0..20 {
-                    let seen = ask(address, &order(user)).await?.echo()?.version;
-                    ensure!(seen == version, "user {user} gets {seen} at {address}");
+        eventually(
+            RELEASE_TIMEOUT,
+            &format!("all users get {version}"),
+            async || {
+                let mut addresses = vec![self.gateway().await?];
+                let pods = self.node.pods("ombre", GATEWAY).await?;
+                addresses.extend(pods.iter().map(|(_, ip)| SocketAddr::new(*ip, 8080)));
+                for address in addresses {
+                    for user in 0..20 {
+                        let answer = ask(address, &order(user)).await?;
+                        ensure!(answer.status == 200, "{}", answer.seen());
+                        let seen = answer.echo()?.version;
+                        ensure!(seen == version, "user {user} gets {seen} at {address}");
+                    }
                 }
-            }
-            Ok(())
-        })
+                Ok(())
+            },
+        )
         .await
     }
 
