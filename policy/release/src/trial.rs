@@ -258,7 +258,7 @@ impl Trials {
         self.is_stable_retired = false;
     }
 
-    const fn is_stable_replaced(&self) -> bool {
+    pub(crate) const fn is_stable_replaced(&self) -> bool {
         matches!(self.pods, Some(PodState::Replaced))
     }
 

@@ -81,6 +81,7 @@ pub(crate) fn way_back(
         {
             diagnosis.stable.fault(observed).is_none() && release.stable_failed.is_none()
                 || release.shared_fault.is_some()
+                || trials.is_stable_replaced()
         }
         _ => return WayBack::Unknown,
     };

@@ -104,13 +104,15 @@ impl Workload {
         self.lost / RATE as u64
     }
 
+    fn way_after_tick(&mut self, failures: Failures) -> Option<WayBack> {
+        self.tick(failures);
+        let site = &self.run.site;
+        site.fleet.way_home(SERVICE, site.circumstances().now)
+    }
+
     /// Ticks until the way home is this one, for at most so many seconds.
     fn finds_way(&mut self, expected: WayBack, seconds: u64, failures: Failures) -> bool {
-        (0..seconds).any(|_| {
-            self.tick(failures);
-            let site = &self.run.site;
-            site.fleet.way_home(SERVICE, site.circumstances().now) == Some(expected)
-        })
+        (0..seconds).any(|_| self.way_after_tick(failures) == Some(expected))
     }
 }
 
@@ -192,5 +194,24 @@ fn users_return_only_to_pods_that_serve() {
             workload.finds_way(WayBack::Safe, 360, healthy),
             "seed {seed}"
         );
+    }
+}
+
+#[test]
+fn faults_of_the_old_pods_are_not_held_against_the_new_ones() {
+    let faults: [Failures; 2] = [|_| [0.0, 1.0], |_| [0.0, 0.25]];
+    for (seed, fault) in seeds(0..6).zip(faults.into_iter().cycle()) {
+        let mut workload = Workload::new(seed, 4);
+        let site = &mut workload.run.site;
+        let before = site.terms.stable_at_deployment.as_mut().expect("requests");
+        before.errors = [600, 150][seed as usize % 2];
+        site.terms.watch = Millis::from_secs(1);
+        site.start();
+        assert_eq!(workload.release(fault), Promoted, "seed {seed}");
+
+        workload.run.site.pods = Some(PodState::Replaced);
+        let mut ways = (0..40).filter_map(|_| workload.way_after_tick(|_| [0.0; 2]));
+        let decided = ways.find(|it| *it != WayBack::Unknown);
+        assert_eq!(decided, Some(WayBack::Safe), "seed {seed}");
     }
 }
