@@ -9,5 +9,5 @@ spec:
     service: { name: checkout, port: 80 }
   unit: [{ header: x-user-id }, mint]
   # Without a deadline, a sync could wait indefinitely.
-  rollout: { weight: 10, within: 5m, on_no_traffic: withdraw }
+  rollout: { weight: 10, within: 5m }
   degrade: {}

@@ -24,7 +24,7 @@ const LONGEST_SERVICE: usize = 58;
 const CANDIDATE: &str = "candidate";
 const WORKLOAD_ROLLOUT: &str =
     "    # Each new pod template gets 10% of the users, and normally a verdict within five minutes.
-    rollout: { weight: 10, within: 5m, on_no_traffic: withdraw }
+    rollout: { weight: 10, within: 5m }
     degrade: {}
     # Each Envoy skips a candidate that is down, even without the controller.
     local_breaker: true

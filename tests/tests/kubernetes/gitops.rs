@@ -61,7 +61,8 @@ impl Repository {
 
         self.commit("idle", "").await?;
         self.stalls("Waiting NoTraffic").await?;
-        self.commit("idle", "s/: withdraw/: promote/").await?;
+        self.commit("idle", "s/within: 20s/&, on_no_traffic: promote/")
+            .await?;
         self.rests_on("idle").await
     }
 

@@ -787,10 +787,7 @@ fn only_deployment_behind_a_rule_becomes_its_workload() {
         );
         assert_eq!(
             [&spec["rollout"], &spec["degrade"]],
-            [
-                &json!({ "weight": 10, "within": "5m", "on_no_traffic": "withdraw" }),
-                &json!({})
-            ]
+            [&json!({ "weight": 10, "within": "5m" }), &json!({})]
         );
         assert!(
             init(listed(&applied(&text, mesh)), mesh)

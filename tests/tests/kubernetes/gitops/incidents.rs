@@ -21,7 +21,18 @@ mod long {
         let repository = Repository::start(Tool::Kubectl, true).await?;
         let team = &repository.team;
         team.kubelet.set_faults("checkout:v1", faults).await;
+        let began = Instant::now();
         let clients = Clients::start(team.shop.gateway.address("http")?, Ask::get("/shop/a"), 18);
+        // A fault that begins together with the new pods may be theirs, and holds the release.
+        eventually(
+            LONG,
+            "the incident has lasted for five seconds",
+            async || {
+                ensure!(clients.since(began).iter().filter(|it| !it.is_ok).count() >= 5 * 18);
+                Ok(())
+            },
+        )
+        .await?;
         repository.commit(tag, SLOW).await?;
         Ok((repository, clients))
     }
