@@ -1,11 +1,16 @@
 //! An ordinary chart with one Deployment, whose pods are real servers. The test scales it, as its HPA would.
 
+use std::time::Instant;
+
 use anyhow::{Result, ensure};
 use ombre_tests::binaries;
+use ombre_tests::client::Ask;
 use ombre_tests::kubernetes::{Cluster, Kind, Kubelet, run};
 use ombre_tests::poll::eventually;
 use ombre_tests::ports::Port;
 use ombre_tests::release::LONG;
+use ombre_tests::standing::Clients;
+use ombre_tests::upstream::Faults;
 use serde_json::{Value, json};
 
 use super::shop::Shop;
@@ -69,6 +74,20 @@ impl Team {
 
     pub(super) async fn shell(&self, script: &str) -> Result<String> {
         run(self.shop.cluster.tools.shell(script)?).await
+    }
+
+    /// Gives the pods of an image faults, until clients have suffered them for five seconds. A fault that begins together
+    /// with a candidate's pods may be theirs, and holds the release.
+    pub(super) async fn begin_incident(&self, image: &str, faults: Faults) -> Result<Clients> {
+        self.kubelet.set_faults(image, faults).await;
+        let began = Instant::now();
+        let clients = Clients::start(self.shop.gateway.address("http")?, Ask::get("/shop/a"), 18);
+        eventually(LONG, "requests fail", async || {
+            ensure!(clients.since(began).iter().filter(|it| !it.is_ok).count() >= 5 * 18);
+            Ok(())
+        })
+        .await?;
+        Ok(clients)
     }
 
     /// Ships a template without a canary.

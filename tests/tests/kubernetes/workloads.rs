@@ -107,14 +107,19 @@ async fn one_upgrade_ships_each_image_or_keeps_it_out() -> Result<()> {
 }
 
 mod long {
+    use ombre_tests::upstream::Faults;
+
     use super::*;
 
     /// By its schedule, the fix would need longer than `ombre wait` gets.
     #[tokio::test(flavor = "multi_thread")]
     async fn fix_replaces_failing_pods_ahead_of_its_schedule() -> Result<()> {
         let team = Team::start(true).await?;
-        team.kubelet.break_pods("shop:1").await;
-        let _load = team.shop.load()?;
+        let faults = Faults {
+            fail: 1.0,
+            ..Faults::default()
+        };
+        let _clients = team.begin_incident("shop:1", faults).await?;
         team.upgrade(
             "image=shop:2,rollout.hold=null,rollout.weight=10,rollout.within=5m,rollout.watch=1s",
         )

@@ -137,6 +137,8 @@ fn attempt(view: &View<'_>) -> Build {
         stable: None,
         stable_at_start: match view.record.stage.canary() {
             Some(restarted) => restarted.build.stable_at_start,
+            // On a quiet service, the last requests may be older than the loss of its pods.
+            None if view.stable.available() == 0 && !view.stable_pods.are_failing => None,
             None => view.stable_pods.recent,
         },
         has_safeguards: true,

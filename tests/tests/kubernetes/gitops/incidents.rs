@@ -4,7 +4,6 @@ mod long {
     use std::time::Instant;
 
     use anyhow::{Result, ensure};
-    use ombre_tests::client::Ask;
     use ombre_tests::poll::eventually;
     use ombre_tests::release::LONG;
     use ombre_tests::standing::Clients;
@@ -19,20 +18,10 @@ mod long {
     /// v1 has these faults, and the next tag has just been committed.
     async fn incident(faults: Faults, tag: &str) -> Result<(Repository, Clients)> {
         let repository = Repository::start(Tool::Kubectl, true).await?;
-        let team = &repository.team;
-        team.kubelet.set_faults("checkout:v1", faults).await;
-        let began = Instant::now();
-        let clients = Clients::start(team.shop.gateway.address("http")?, Ask::get("/shop/a"), 18);
-        // A fault that begins together with the new pods may be theirs, and holds the release.
-        eventually(
-            LONG,
-            "the incident has lasted for five seconds",
-            async || {
-                ensure!(clients.since(began).iter().filter(|it| !it.is_ok).count() >= 5 * 18);
-                Ok(())
-            },
-        )
-        .await?;
+        let clients = repository
+            .team
+            .begin_incident("checkout:v1", faults)
+            .await?;
         repository.commit(tag, SLOW).await?;
         Ok((repository, clients))
     }
@@ -101,11 +90,11 @@ mod long {
     async fn shared_fault_frees_the_sync_and_fails_no_build() -> Result<()> {
         let (repository, _clients) = incident(failing(1.0), "broken").await?;
         repository.stalls("Progressing Undecided").await?;
-        repository
-            .team
-            .kubelet
-            .set_faults("checkout:broken", failing(0.0))
-            .await;
+        let kubelet = &repository.team.kubelet;
+        kubelet.set_faults("checkout:broken", failing(0.0)).await;
+        // The Deployment's new pods start with the fault of their image.
+        repository.stalls("Finishing StableFailing").await?;
+        kubelet.set_faults("checkout:broken", failing(0.0)).await;
         repository.rests_on("broken").await
     }
 }

@@ -89,6 +89,24 @@ fn fault_is_dated_against_the_start_of_the_pods() {
 }
 
 #[test]
+fn requests_from_before_the_loss_of_all_pods_date_no_fault() {
+    let mut run = Simulation::new(Hold::Admission);
+    run.stable_pods.recent = Some(Sum {
+        requests: 100,
+        ..Sum::default()
+    });
+    run.apply(Event::Commit("v1"));
+    for _ in 0..10 {
+        run.apply(Event::Kubernetes);
+        run.apply(Event::KillPods(STABLE));
+        run.rounds_without(Event::Kubernetes, 1);
+    }
+    run.until("Progressing");
+    let terms = run.world.policy().terms_of(&key().service());
+    assert_eq!(terms.stable_at_deployment, None);
+}
+
+#[test]
 fn failed_build_is_not_drained_beside_failing_stable_pods() {
     for are_failing in [false, true] {
         let mut run = Simulation::new(Hold::Admission);
