@@ -1,17 +1,17 @@
 //! Who may do what. [`Access`] turns a connection and its token into a [`Principal`] or a refusal. It knows no route:
 //! each one names the [`Permission`] that it needs.
 
-pub mod admin_token;
-pub mod file;
-pub mod identity;
-pub mod oidc;
-pub mod permission;
-pub mod principal;
-pub mod raw;
-pub mod rules;
-pub mod sessions;
+pub(crate) mod admin_token;
+pub(crate) mod file;
+pub(crate) mod identity;
+pub(crate) mod oidc;
+pub(crate) mod permission;
+pub(crate) mod principal;
+pub(crate) mod raw;
+pub(crate) mod rules;
+pub(crate) mod sessions;
 mod shared;
-pub mod token;
+pub(crate) mod token;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -27,18 +27,18 @@ use identity::Identity;
 use oidc::{OidcSettings, WorkloadRule};
 use shared::SharedAccess;
 
-pub use permission::{Permission, Role};
-pub use principal::{Principal, ServicePatterns};
+pub(crate) use permission::{Permission, Role};
+pub(crate) use principal::{Principal, ServicePatterns};
 use rules::AccessRules;
 
 /// The name of Envoys that use the local socket.
-pub const LOCAL_SOCKET: &str = "local-socket";
+pub(crate) const LOCAL_SOCKET: &str = "local-socket";
 /// The name of people who use the admin socket, before their user id.
-pub const ADMIN_SOCKET: &str = "admin-socket";
+pub(crate) const ADMIN_SOCKET: &str = "admin-socket";
 
 /// Who has access now. Replaced when the access file changes.
 #[derive(Debug, Default)]
-pub struct Access {
+pub(crate) struct Access {
     /// `None`: there are no valid rules, and only the sockets of this machine have access.
     rules: watch::Sender<Option<Arc<AccessRules>>>,
     problem: watch::Sender<Option<String>>,
@@ -46,7 +46,7 @@ pub struct Access {
 
 /// Why a client is no principal. The messages say what to do, and never contain the token.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum AccessError {
+pub(crate) enum AccessError {
     /// No token and no certificate.
     #[error("authentication required: send `Authorization: Bearer <token>`")]
     NoProof,
@@ -76,7 +76,7 @@ pub enum AccessError {
 
 impl Access {
     /// Access by a file, which is followed until `stop` becomes true, or else by the token in the state directory.
-    pub fn open(
+    pub(crate) fn open(
         file: Option<PathBuf>,
         store: &Arc<StoreAccess>,
         audit: &Audit,
@@ -118,12 +118,13 @@ impl Access {
     }
 
     /// Why the access file of this machine is not the one in force, if that is so.
-    pub fn problem(&self) -> Option<String> {
+    pub(crate) fn problem(&self) -> Option<String> {
         self.problem.borrow().clone()
     }
 
     /// Access by these rules.
-    pub fn new(rules: AccessRules) -> Self {
+    #[cfg(test)]
+    pub(crate) fn new(rules: AccessRules) -> Self {
         let rules = watch::Sender::new(Some(Arc::new(rules)));
         Self {
             rules,
@@ -132,17 +133,17 @@ impl Access {
     }
 
     /// From now on these rules hold.
-    pub fn replace(&self, rules: AccessRules) {
+    pub(crate) fn replace(&self, rules: AccessRules) {
         self.rules.send_replace(Some(Arc::new(rules)));
     }
 
     /// Tells a connection that stays open when it has to be checked again.
-    pub fn subscribe(&self) -> watch::Receiver<Option<Arc<AccessRules>>> {
+    pub(crate) fn subscribe(&self) -> watch::Receiver<Option<Arc<AccessRules>>> {
         self.rules.subscribe()
     }
 
     /// Whether everybody has this permission.
-    pub fn is_open_for(&self, permission: Permission) -> bool {
+    pub(crate) fn is_open_for(&self, permission: Permission) -> bool {
         match self.rules() {
             Some(rules) => rules.are_open_for(permission),
             None => permission == Permission::Open,
@@ -154,7 +155,7 @@ impl Access {
     ///
     /// # Errors
     /// When nothing proves who asks, or the proof is not valid.
-    pub fn identify(
+    pub(crate) fn identify(
         &self,
         peer: &Peer,
         authorization: Option<&[u8]>,
@@ -181,7 +182,7 @@ impl Access {
     ///
     /// # Errors
     /// When the rules do not have its token or one of its groups.
-    pub fn principal_of(&self, identity: &Identity) -> Result<Arc<Principal>, AccessError> {
+    pub(crate) fn principal_of(&self, identity: &Identity) -> Result<Arc<Principal>, AccessError> {
         let rules = self.rules().ok_or(AccessError::NoRules)?;
         match identity {
             Identity::Token(hash) => rules
@@ -210,7 +211,7 @@ impl Access {
     }
 
     /// The OIDC provider, if the rules have one.
-    pub fn oidc(&self) -> Option<Arc<OidcSettings>> {
+    pub(crate) fn oidc(&self) -> Option<Arc<OidcSettings>> {
         self.rules()?.oidc.clone()
     }
 
@@ -222,7 +223,7 @@ impl Access {
     }
 
     /// Whether there has been a valid access file or an admin token.
-    pub fn has_rules(&self) -> bool {
+    pub(crate) fn has_rules(&self) -> bool {
         self.rules().is_some()
     }
 
@@ -236,7 +237,7 @@ fn built_in(name: String, role: Role) -> Arc<Principal> {
 }
 
 /// The token in `Bearer <token>`. The scheme may be in any case.
-pub fn bearer(authorization: &[u8]) -> Option<&[u8]> {
+pub(crate) fn bearer(authorization: &[u8]) -> Option<&[u8]> {
     let (scheme, token) = authorization.split_at_checked("bearer ".len())?;
     let token = token.trim_ascii();
     (scheme.eq_ignore_ascii_case(b"bearer ") && !token.is_empty()).then_some(token)

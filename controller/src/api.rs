@@ -1,48 +1,48 @@
 //! The HTTP API: what its handlers share, and the routers of its two addresses.
 
 mod attention;
-pub mod audit;
+pub(crate) mod audit;
 mod auth;
-pub mod body;
+pub(crate) mod body;
 mod builds;
 mod chains;
 mod command_preview;
-pub mod commands;
+pub(crate) mod commands;
 mod console;
-pub mod decisions;
-pub mod delivery;
-pub mod deprecated;
+pub(crate) mod decisions;
+pub(crate) mod delivery;
+pub(crate) mod deprecated;
 mod endpoints;
 mod envoy_views;
-pub mod errors;
-pub mod events;
+pub(crate) mod errors;
+pub(crate) mod events;
 mod experiments;
-pub mod explain;
+pub(crate) mod explain;
 mod explain_past;
-pub mod explain_request;
+pub(crate) mod explain_request;
 mod fleet;
 mod goal_events;
-pub mod health;
-pub mod history;
+pub(crate) mod health;
+pub(crate) mod history;
 mod jobs;
-pub mod metrics_page;
+pub(crate) mod metrics_page;
 mod observations;
 mod ofrep;
-pub mod openapi;
-pub mod outcomes;
-pub mod overrides;
-pub mod policy;
-pub mod preview;
+pub(crate) mod openapi;
+pub(crate) mod outcomes;
+pub(crate) mod overrides;
+pub(crate) mod policy;
+pub(crate) mod preview;
 mod ramp;
-pub mod recover;
-pub mod relay;
+pub(crate) mod recover;
+pub(crate) mod relay;
 mod release_log;
-pub mod routes;
+pub(crate) mod routes;
 mod series;
-pub mod services;
-pub mod status;
+pub(crate) mod services;
+pub(crate) mod status;
 mod store_queue;
-pub mod sync_log;
+pub(crate) mod sync_log;
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -69,14 +69,14 @@ use crate::store::StoreKind;
 use crate::store::access::StoreAccess;
 use auth::guard::Guard;
 use auth::proof;
-pub use auth::proof::SignIn;
+pub(crate) use auth::proof::SignIn;
 use errors::ApiError;
 use ombre_api::health::ServiceHealth;
 use routes::Routes;
 
 /// What the handlers share.
 #[derive(Clone)]
-pub struct App {
+pub(crate) struct App {
     /// Publishes the policy and the decisions.
     pub publisher: Arc<Publisher>,
     /// The Envoys that are served.
@@ -144,7 +144,7 @@ impl App {
 }
 
 /// The whole API.
-pub fn router(app: App) -> Router {
+pub(crate) fn router(app: App) -> Router {
     let routes = routes::all();
     let permissions = Arc::new(routes.permissions.clone());
     let lookup = (
@@ -160,7 +160,7 @@ pub fn router(app: App) -> Router {
 }
 
 /// What Envoys on other machines may use: delivery, and whether the controller is alive.
-pub fn delivery_router(app: App) -> Router {
+pub(crate) fn delivery_router(app: App) -> Router {
     with_layers(routes::delivery(), app)
 }
 

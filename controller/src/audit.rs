@@ -18,7 +18,7 @@ use tracing::warn;
 use crate::clock::wall;
 use crate::store::NewAudit;
 use crate::store::access::StoreAccess;
-pub use crate::store::{AuditEntry, AuditOutcome};
+pub(crate) use crate::store::{AuditEntry, AuditOutcome};
 
 /// A refusal that is repeated within this time is counted, and written at its end.
 const WINDOW: Duration = Duration::from_secs(60);
@@ -32,7 +32,7 @@ const PAUSE: Duration = Duration::from_secs(2);
 
 /// The audit log, for everything that records. Clones record into the same log.
 #[derive(Clone, Debug, Default)]
-pub struct Audit(Arc<Queue>);
+pub(crate) struct Audit(Arc<Queue>);
 
 #[derive(Debug, Default)]
 struct Queue {
@@ -51,7 +51,7 @@ struct Pending {
 
 impl Audit {
     /// Records something that was done, refused or has failed. Returns at once.
-    pub fn record(&self, entry: AuditEntry) {
+    pub(crate) fn record(&self, entry: AuditEntry) {
         let now = wall();
         if self.0.pending.lock().add(entry, now) {
             self.0.news.notify_one();
@@ -59,7 +59,7 @@ impl Audit {
     }
 
     /// Writes the entries until `stop` becomes true.
-    pub async fn run(self, store: Arc<StoreAccess>, mut stop: watch::Receiver<bool>) {
+    pub(crate) async fn run(self, store: Arc<StoreAccess>, mut stop: watch::Receiver<bool>) {
         let mut window = Instant::now() + WINDOW;
         let mut stops = false;
         while !stops {

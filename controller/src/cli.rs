@@ -1,55 +1,55 @@
 //! The command line: one file for each subcommand, with its options and what it does. The help texts are the
 //! reference of the options.
 
-pub mod accept_store;
-pub mod actor;
-pub mod assign;
-pub mod audit;
-pub mod backup;
-pub mod bootstrap;
+mod accept_store;
+mod actor;
+mod assign;
+mod audit;
+mod backup;
+mod bootstrap;
 mod build_outcome;
-pub mod commands;
-pub mod completions;
-pub mod console;
-pub mod controller_client;
-pub mod doctor;
-pub mod embedded;
+mod commands;
+mod completions;
+mod console;
+mod controller_client;
+mod doctor;
+mod embedded;
 mod endpoint_table;
-pub mod envoys;
+mod envoys;
 pub mod exit;
-pub mod experiment;
-pub mod explain;
-pub mod fallbacks;
-pub mod guardrail_args;
+mod experiment;
+mod explain;
+mod fallbacks;
+mod guardrail_args;
 mod help;
 mod hints;
-pub mod history;
-pub mod init;
+mod history;
+mod init;
 mod interrupts;
-pub mod migrate;
-pub mod output;
-pub mod overrides;
-pub mod plan;
+mod migrate;
+mod output;
+mod overrides;
+mod plan;
 mod polling;
 mod progress;
-pub mod record;
-pub mod recover;
-pub mod release;
+mod record;
+mod recover;
+mod release;
 mod releases;
-pub mod run;
-pub mod schema;
+mod run;
+mod schema;
 mod screen;
-pub mod serve;
-pub mod server_args;
-pub mod simulate;
-pub mod state_dir;
-pub mod status;
+mod serve;
+mod server_args;
+mod simulate;
+mod state_dir;
+mod status;
 mod table;
-pub mod token;
-pub mod validate;
+mod token;
+mod validate;
 mod values;
-pub mod wait;
-pub mod why;
+mod wait;
+mod why;
 
 use std::env;
 use std::io::{self, Write};
@@ -57,7 +57,6 @@ use std::io::{self, Write};
 use clap::{CommandFactory, FromArgMatches, Parser};
 use ombre_release::machine::Command;
 
-pub use crate::client::credentials;
 use crate::client::propagation;
 use crate::terminal::is_invisible;
 use exit::Ended;
@@ -87,24 +86,19 @@ In an emergency:
 /// Canary releases, automatic rollbacks and A/B tests for Envoy.
 #[derive(Debug, Parser)]
 #[command(name = "ombre", version, long_version = crate::version::long(), propagate_version = true, after_help = EXAMPLES)]
-pub struct Cli {
+struct Cli {
     /// The format of results (standard output) and errors (standard error).
     #[arg(long, short, value_enum, default_value_t = OutputFormat::Text, global = true)]
-    pub output: OutputFormat,
+    output: OutputFormat,
     /// What to do.
     #[command(subcommand)]
-    pub subcommand: Subcommand,
+    subcommand: Subcommand,
 }
 
-/// The whole command line: [`Cli`], and the commands and options that its released types have no place for.
+/// The definition of the command line.
 #[must_use]
 pub fn command() -> clap::Command {
     Cli::command()
-        .subcommand(releases::ReleasesArgs::command())
-        .mut_subcommands(|command| match command.get_name() {
-            "init" => init::Options::add_to(command),
-            _ => command,
-        })
 }
 
 /// Runs the command line of this process.
@@ -116,11 +110,12 @@ pub fn main() -> Ended {
         false => help::grouped(command()),
     };
     let matches = without_empty_variables(command).try_get_matches();
-    let (output, result) = match matches.and_then(|it| run(&it)) {
-        Ok(ran) => ran,
+    let cli = match matches.and_then(|it| Cli::from_arg_matches(&it)) {
+        Ok(cli) => cli,
         Err(error) => return refuse(&hints::with_hint(error)),
     };
-    match result {
+    let output = cli.output;
+    match cli.run() {
         Ok(ended) => ended,
         Err(error) if error.is::<Unread>() => Ended::Done,
         Err(error) => {
@@ -129,22 +124,6 @@ pub fn main() -> Ended {
             Ended::Failed
         }
     }
-}
-
-/// Runs a command, and returns its result with the format for that.
-fn run(matches: &clap::ArgMatches) -> Result<(OutputFormat, anyhow::Result<Ended>), clap::Error> {
-    let output = matches
-        .get_one("output")
-        .copied()
-        .unwrap_or(OutputFormat::Text);
-    let done = match matches.subcommand() {
-        Some((releases::NAME, own)) => releases::run(own, output),
-        Some(("init", own)) => {
-            init::run_matches(&init::InitArgs::from_arg_matches(own)?, own, output)
-        }
-        _ => return Ok((output, Cli::from_arg_matches(matches)?.run())),
-    };
-    Ok((output, done.map(|()| Ended::Done)))
 }
 
 /// A variable that is set to nothing counts as not set: containers often have such.
@@ -188,10 +167,10 @@ fn problem(text: &str) -> String {
 
 /// The subcommands.
 #[derive(Debug, clap::Subcommand)]
-pub enum Subcommand {
+enum Subcommand {
     /// Add ombre to an existing Envoy configuration. Writes a new configuration, the filter, and a policy that leaves
     /// routing unchanged. With `--for`, writes resources for Istio or Envoy Gateway instead.
-    Init(init::InitArgs),
+    Init(Box<init::InitArgs>),
     /// Check the controller and its Envoys, and suggest fixes. Exits with 0 if all checks pass and 2 if any fails.
     Doctor(doctor::DoctorArgs),
     /// Run the controller. It watches the policy files, delivers them to Envoy and drives releases.
@@ -258,6 +237,8 @@ pub enum Subcommand {
     Wait(wait::WaitArgs),
     /// Show the history of services, newest first. It lists transitions, commands, overrides and policy edits.
     History(history::HistoryArgs),
+    /// List releases with their results, newest first. `--output wide` shows whole build IDs and causes.
+    Releases(releases::ReleasesArgs),
     /// Show the audit log, newest first. It lists who made or attempted each change.
     Audit(audit::AuditArgs),
     /// Replay a recording against a policy. Shows when each release would have moved, and why.
@@ -287,7 +268,7 @@ pub enum Subcommand {
 
 impl Cli {
     /// Runs the subcommand.
-    pub fn run(self) -> anyhow::Result<Ended> {
+    fn run(self) -> anyhow::Result<Ended> {
         let output = self.output;
         let done = match self.subcommand {
             Subcommand::Init(args) => init::run(&args, output),
@@ -323,6 +304,7 @@ impl Cli {
             Subcommand::Blackout(args) => overrides::blackout(&args, output),
             Subcommand::Wait(args) => return wait::run(&args, output),
             Subcommand::History(args) => history::run(&args, output),
+            Subcommand::Releases(args) => releases::run(&args, output),
             Subcommand::Audit(args) => audit::run(&args, output),
             Subcommand::Simulate(args) => simulate::run(&args, output),
             Subcommand::Record(args) => record::run(&args, output),

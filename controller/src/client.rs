@@ -2,7 +2,7 @@
 
 pub(crate) mod checkup;
 pub(crate) mod clocks;
-pub mod credentials;
+pub(crate) mod credentials;
 mod github;
 pub(crate) mod propagation;
 
@@ -36,7 +36,7 @@ const CONNECT_LIMIT: Duration = Duration::from_secs(3);
 /// The controller answered that it does not do this.
 #[derive(Clone, Debug, thiserror::Error)]
 #[error("{detail}")]
-pub struct Refused {
+pub(crate) struct Refused {
     /// The HTTP status.
     pub status: u16,
     /// The kind of the error. `None` from release 2144a06.
@@ -48,7 +48,7 @@ pub struct Refused {
 }
 
 /// A client of one controller, or of several that share a database.
-pub struct ControllerClient {
+pub(crate) struct ControllerClient {
     /// At least one, in the order of `--controller`.
     controllers: Vec<Url>,
     /// The position of the controller that answered last.
@@ -104,22 +104,22 @@ impl ControllerClient {
     }
 
     /// `GET /v1/status`.
-    pub fn status(&self) -> anyhow::Result<Whole<Status>> {
+    pub(crate) fn status(&self) -> anyhow::Result<Whole<Status>> {
         typed(self.get("/v1/status"))
     }
 
     /// `GET /v1/services`.
-    pub fn services(&self) -> anyhow::Result<Whole<Services>> {
+    pub(crate) fn services(&self) -> anyhow::Result<Whole<Services>> {
         typed(self.get("/v1/services"))
     }
 
     /// `GET /v1/envoys`.
-    pub fn envoys(&self) -> anyhow::Result<Whole<Envoys>> {
+    pub(crate) fn envoys(&self) -> anyhow::Result<Whole<Envoys>> {
         typed(self.get("/v1/envoys"))
     }
 
     /// `GET /v1/services/{service}`.
-    pub fn release(&self, service: &str) -> anyhow::Result<Whole<Release>> {
+    pub(crate) fn release(&self, service: &str) -> anyhow::Result<Whole<Release>> {
         typed(self.get(&service_path(service, "")?))
     }
 
@@ -136,22 +136,26 @@ impl ControllerClient {
 
     /// Sends a GET request.
     /// An error of the controller has its `detail`.
-    pub fn get(&self, path: &str) -> anyhow::Result<Value> {
+    pub(crate) fn get(&self, path: &str) -> anyhow::Result<Value> {
         self.json(path, |url| self.client.get(url))
     }
 
     /// Sends a POST request.
-    pub fn post(&self, path: &str, body: &impl Serialize) -> anyhow::Result<Value> {
+    pub(crate) fn post(&self, path: &str, body: &impl Serialize) -> anyhow::Result<Value> {
         self.json(path, |url| self.client.post(url).json(body))
     }
 
     /// Sends a PATCH request.
-    pub fn patch(&self, path: &str, body: &impl Serialize) -> anyhow::Result<Value> {
+    pub(crate) fn patch(&self, path: &str, body: &impl Serialize) -> anyhow::Result<Value> {
         self.json(path, |url| self.client.patch(url).json(body))
     }
 
     /// Sends a POST request for a file.
-    pub fn post_for_bytes(&self, path: &str, body: &impl Serialize) -> anyhow::Result<Vec<u8>> {
+    pub(crate) fn post_for_bytes(
+        &self,
+        path: &str,
+        body: &impl Serialize,
+    ) -> anyhow::Result<Vec<u8>> {
         let request = |url| self.client.post(url).json(body).timeout(TIME_LIMIT);
         self.runtime.block_on(async {
             let answer = self.answer(path, request).await?;
@@ -160,7 +164,7 @@ impl ControllerClient {
     }
 
     /// Reads an answer part by part for as long as the controller sends it.
-    pub fn follow(
+    pub(crate) fn follow(
         &self,
         path: &str,
         mut read: impl FnMut(&[u8]) -> anyhow::Result<()>,

@@ -7,11 +7,11 @@
 use std::time::Instant;
 
 use ombre_release::duration::{Millis, Moment};
-pub use ombre_store::clock::wall;
+pub(crate) use ombre_store::clock::wall;
 
 /// A clock that never goes back.
 #[derive(Clone, Debug)]
-pub struct Clock {
+pub(crate) struct Clock {
     begun: Moment,
     source: Source,
 }
@@ -28,7 +28,7 @@ enum Source {
 impl Clock {
     /// Begins a run now.
     #[must_use]
-    pub fn start() -> Self {
+    pub(crate) fn start() -> Self {
         Self {
             begun: wall(),
             source: Source::Machine(Instant::now()),
@@ -37,7 +37,7 @@ impl Clock {
 
     /// The time of this run, by which releases are moved.
     #[must_use]
-    pub fn now(&self) -> Moment {
+    pub(crate) fn now(&self) -> Moment {
         let passed = match &self.source {
             Source::Machine(begun) => {
                 Millis::new(u64::try_from(begun.elapsed().as_millis()).unwrap_or(u64::MAX))
@@ -50,7 +50,7 @@ impl Clock {
 
     /// The system clock, to compare with clocks of other machines.
     #[must_use]
-    pub fn wall(&self) -> Moment {
+    pub(crate) fn wall(&self) -> Moment {
         match &self.source {
             Source::Machine(_) => wall(),
             #[cfg(test)]

@@ -1,22 +1,22 @@
 //! The Envoys that are served, and what each of them runs: from the headers of its polls, or from its xDS
 //! streams. The table is bounded, because everybody who can reach the API can send such headers.
 
-pub mod cluster_check;
+pub(crate) mod cluster_check;
 pub(crate) mod config_dump;
-pub mod config_watch;
+pub(crate) mod config_watch;
 mod counts;
 mod elsewhere;
 mod entry;
 mod envoy_id;
-pub mod grpc_access;
+pub(crate) mod grpc_access;
 pub(crate) mod last_known;
-pub mod long_poll;
+pub(crate) mod long_poll;
 mod pending_poll;
 mod poll_report;
 mod presence;
 pub(crate) mod process;
 pub(crate) mod route_versions;
-pub mod xds;
+pub(crate) mod xds;
 mod xds_status;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -38,16 +38,18 @@ use crate::access::ServicePatterns;
 use crate::policies::published::{PublishedDocuments, Readable};
 use crate::store::EnvoyName;
 use crate::timestamp;
-pub use counts::{AppliedDecisions, Behind, EnvoyCounts};
+#[cfg(test)]
+pub(crate) use counts::Behind;
+pub(crate) use counts::{AppliedDecisions, EnvoyCounts};
 use elsewhere::Elsewhere;
-pub use entry::{EntryReport, FilterCheck};
-pub use envoy_id::EnvoyId;
+pub(crate) use entry::{EntryReport, FilterCheck};
+pub(crate) use envoy_id::EnvoyId;
 use envoy_id::{LONGEST_NAME, text};
 use long_poll::Poll;
-pub use ombre_api::views::Presence;
-pub use pending_poll::PendingPoll;
+pub(crate) use ombre_api::views::Presence;
+pub(crate) use pending_poll::PendingPoll;
 use xds_status::merged;
-pub use xds_status::{RefusedVersion, XdsStatus};
+pub(crate) use xds_status::{RefusedVersion, XdsStatus};
 
 /// The table's limit, above the 10,000 Envoys that one controller is meant for. No freeze waits for an Envoy
 /// that is not in the table.
@@ -60,7 +62,7 @@ const REMOVE_AFTER: Duration = Duration::from_secs(60 * 60);
 
 /// All known Envoys.
 #[derive(Default)]
-pub struct Envoys {
+pub(crate) struct Envoys {
     table: Mutex<BTreeMap<EnvoyId, Envoy>>,
     registry: Option<Arc<Registry>>,
     documents: Arc<PublishedDocuments>,
@@ -71,7 +73,7 @@ pub struct Envoys {
 
 /// One Envoy.
 #[derive(Clone, Debug, Serialize, ToSchema)]
-pub struct Envoy {
+pub(crate) struct Envoy {
     /// Its identity.
     #[serde(flatten)]
     pub id: EnvoyId,
@@ -150,7 +152,7 @@ pub struct Envoy {
 
 /// The revision of each document, if known.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-pub struct Revisions {
+pub(crate) struct Revisions {
     /// The policy's revision.
     #[schema(value_type = Option<u64>)]
     pub policy: Option<Revision>,
@@ -161,7 +163,7 @@ pub struct Revisions {
 
 impl Envoys {
     /// A table of the Envoys that poll and of those in this xDS registry, which get these documents.
-    pub fn new(documents: Arc<PublishedDocuments>, registry: Option<Arc<Registry>>) -> Self {
+    pub(crate) fn new(documents: Arc<PublishedDocuments>, registry: Option<Arc<Registry>>) -> Self {
         Self {
             registry,
             documents,
@@ -170,7 +172,13 @@ impl Envoys {
     }
 
     /// Registers a poll, and returns what it asks for. A poll without `node.id` is served but not registered.
-    pub fn polled(&self, headers: &HeaderMap, kind: Kind, after: Revision, now: Instant) -> Poll {
+    pub(crate) fn polled(
+        &self,
+        headers: &HeaderMap,
+        kind: Kind,
+        after: Revision,
+        now: Instant,
+    ) -> Poll {
         let format = text(headers, "x-ombre-format", LONGEST_NAME);
         let format = format.map(|text| text.parse().unwrap_or_default());
         let mut poll = Poll {
@@ -215,7 +223,7 @@ impl Envoys {
 
     /// Registers the Envoys that served when the last run ended, unless they have come back already. One that does not
     /// come back may be cut off and still serve traffic.
-    pub fn expect(&self, known: &[EnvoyName], now: Instant) {
+    pub(crate) fn expect(&self, known: &[EnvoyName], now: Instant) {
         let mut table = self.table.lock();
         let back: BTreeSet<String> = table.keys().map(|id| id.name.clone()).collect();
         let missing = known.iter().filter(|(name, _)| !back.contains(name));
@@ -234,7 +242,7 @@ impl Envoys {
     }
 
     /// All Envoys, by name, with those that other controllers report.
-    pub fn list(&self) -> Vec<Envoy> {
+    pub(crate) fn list(&self) -> Vec<Envoy> {
         self.list_at(Instant::now())
     }
 
@@ -276,14 +284,14 @@ impl Envoys {
 
     /// The `node.id`s of the Envoys that are served now. Between two polls one has `grace`, but not when it closed its
     /// connection.
-    pub fn connected(&self, grace: Duration) -> BTreeSet<String> {
+    pub(crate) fn connected(&self, grace: Duration) -> BTreeSet<String> {
         let envoys = self.list().into_iter();
         let connected = envoys.filter(|envoy| !envoy.left && envoy.is_served(grace));
         connected.map(|envoy| envoy.id.name).collect()
     }
 
     /// The Envoys that may serve traffic.
-    pub fn live(&self) -> Vec<Envoy> {
+    pub(crate) fn live(&self) -> Vec<Envoy> {
         let mut envoys = self.list();
         envoys.retain(|envoy| envoy.presence == Presence::Serving);
         envoys
@@ -346,12 +354,12 @@ impl Envoy {
     }
 
     /// Whether a freeze need not wait for it, also if it served when the freeze began.
-    pub fn is_out(&self) -> bool {
+    pub(crate) fn is_out(&self) -> bool {
         matches!(self.presence, Presence::Left | Presence::Unconfirmed)
     }
 
     /// Whether it has not connected since this controller started: then nobody knows what it runs.
-    pub const fn is_missing(&self) -> bool {
+    pub(crate) const fn is_missing(&self) -> bool {
         self.is_missing
     }
 

@@ -3,9 +3,9 @@
 
 pub(crate) mod chains;
 pub(crate) mod cluster_traffic;
-pub mod collector;
-pub mod guardrails;
-pub mod outcomes;
+pub(crate) mod collector;
+pub(crate) mod guardrails;
+pub(crate) mod outcomes;
 mod prometheus;
 pub(crate) mod samples;
 pub(crate) mod source;
@@ -15,6 +15,6 @@ mod totals;
 pub(crate) mod unseen;
 mod wanted;
 
-pub use statistics::{pushed, pushed_filter};
-pub use wanted::serving_clusters;
+pub(crate) use statistics::{pushed, pushed_filter};
+pub(crate) use wanted::serving_clusters;
 pub(crate) use wanted::wanted_statistics;

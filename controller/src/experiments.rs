@@ -71,7 +71,7 @@ const REST: u32 = 30;
 
 /// How much is kept of experiments.
 #[derive(Clone, Copy, Debug)]
-pub struct ExperimentSettings {
+pub(crate) struct ExperimentSettings {
     /// The units of one experiment, past which a sample is kept.
     pub units: u64,
     /// How long an experiment is kept after it has left the policy.
@@ -79,7 +79,7 @@ pub struct ExperimentSettings {
 }
 
 /// What all handlers and tasks share.
-pub struct Experiments {
+pub(crate) struct Experiments {
     /// Takes what is to be stored.
     pub(crate) intake: Arc<Intake>,
     storage: Arc<Storage>,
@@ -104,7 +104,7 @@ impl Default for ExperimentSettings {
 
 impl Experiments {
     /// Experiments that are stored beside this store. Nothing is opened before it is needed.
-    pub fn new(store: &StoreAccess, settings: ExperimentSettings) -> Arc<Self> {
+    pub(crate) fn new(store: &StoreAccess, settings: ExperimentSettings) -> Arc<Self> {
         let storage = Arc::new(Storage::beside(store));
         Arc::new(Self {
             intake: Arc::new(Intake::new(Arc::clone(&storage))),

@@ -4,7 +4,7 @@
 mod directory;
 pub(crate) mod includes;
 pub(crate) mod proposed;
-pub mod watch;
+pub(crate) mod watch;
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -23,11 +23,11 @@ use crate::store::PolicyFile;
 use directory::DirectoryError;
 
 /// The largest file that is read, in bytes. 100,000 routes with hosts and methods take about 10 MiB.
-pub const LARGEST_FILE: u64 = 16 << 20;
+pub(crate) const LARGEST_FILE: u64 = 16 << 20;
 
 /// The newest version of a policy file.
 #[derive(Clone, Debug)]
-pub struct NewestFile {
+pub(crate) struct NewestFile {
     /// The file, as problems name it.
     pub path: String,
     /// Its text, or why it cannot be read.
@@ -36,13 +36,13 @@ pub struct NewestFile {
 
 /// Reads files and takes note of each.
 #[derive(Debug, Default)]
-pub struct Reader {
+pub(crate) struct Reader {
     seen: RefCell<BTreeMap<PathBuf, Seen>>,
 }
 
 /// The files of one load, as they were at that time.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Inventory(BTreeMap<PathBuf, Seen>);
+pub(crate) struct Inventory(BTreeMap<PathBuf, Seen>);
 
 /// The stamp is cheap to compare, the content is certain.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -61,7 +61,7 @@ impl Reader {
     ///
     /// # Errors
     /// One problem for each file that cannot be used.
-    pub fn policies(&self, paths: &[PathBuf]) -> Result<Vec<SourceFile>, Problems> {
+    pub(crate) fn policies(&self, paths: &[PathBuf]) -> Result<Vec<SourceFile>, Problems> {
         let (mut sources, mut problems) = (Vec::new(), Vec::new());
         for NewestFile { path: name, text } in self.newest(paths) {
             match text {
@@ -74,7 +74,7 @@ impl Reader {
     }
 
     /// The newest version of each policy file, or why it cannot be read. A directory stands for the policy files in it.
-    pub fn newest(&self, paths: &[PathBuf]) -> Vec<NewestFile> {
+    pub(crate) fn newest(&self, paths: &[PathBuf]) -> Vec<NewestFile> {
         self.newest_after(paths, &[])
     }
 
@@ -144,7 +144,7 @@ impl Reader {
     }
 
     /// What was read until now.
-    pub fn inventory(&self) -> Inventory {
+    pub(crate) fn inventory(&self) -> Inventory {
         Inventory(self.seen.borrow().clone())
     }
 
@@ -176,14 +176,14 @@ impl Files for Reader {
 }
 
 /// The files of a policy that was stored, as they were then.
-pub struct StoredFiles<'f>(pub &'f [PolicyFile]);
+pub(crate) struct StoredFiles<'f>(pub &'f [PolicyFile]);
 
 impl StoredFiles<'_> {
     /// Loads the policy again.
     ///
     /// # Errors
     /// When this release cannot read what another one has stored.
-    pub fn load(&self) -> Result<Loaded, Problems> {
+    pub(crate) fn load(&self) -> Result<Loaded, Problems> {
         load(&self.sources(), self)
     }
 
@@ -216,7 +216,7 @@ impl Files for StoredFiles<'_> {
 
 impl Inventory {
     /// An inventory of files that have not been read.
-    pub fn unread(paths: &[PathBuf]) -> Self {
+    pub(crate) fn unread(paths: &[PathBuf]) -> Self {
         let unread = Seen {
             stamp: None,
             content: 0,
@@ -225,18 +225,18 @@ impl Inventory {
     }
 
     /// The paths as they were given.
-    pub fn paths(&self) -> impl Iterator<Item = &Path> {
+    pub(crate) fn paths(&self) -> impl Iterator<Item = &Path> {
         self.0.keys().map(PathBuf::as_path)
     }
 
     /// Whether the metadata of any file has changed.
-    pub fn may_have_changed(&self) -> bool {
+    pub(crate) fn may_have_changed(&self) -> bool {
         let mut files = self.0.iter();
         files.any(|(path, seen)| stamp(path) != seen.stamp)
     }
 
     /// Reads the same files again.
-    pub fn again(&self) -> Self {
+    pub(crate) fn again(&self) -> Self {
         let reader = Reader::default();
         for path in self.paths() {
             // Errors are part of the comparison.
@@ -250,7 +250,7 @@ impl Inventory {
     }
 
     /// Whether the contents, or the errors, are the same.
-    pub fn same_content(&self, other: &Self) -> bool {
+    pub(crate) fn same_content(&self, other: &Self) -> bool {
         self.contents().eq(other.contents())
     }
 

@@ -6,7 +6,7 @@
 mod follower;
 pub(crate) mod peers;
 pub(crate) mod relay;
-pub mod reports;
+pub(crate) mod reports;
 
 use std::sync::Arc;
 use std::time::Duration;

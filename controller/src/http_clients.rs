@@ -1,9 +1,9 @@
 //! The HTTP clients of the controller, all built here: whom they trust, and which proxy they use.
 
-pub mod address;
-pub mod body;
+pub(crate) mod address;
+pub(crate) mod body;
 mod proxy;
-pub mod stream;
+pub(crate) mod stream;
 
 use std::env;
 use std::path::{Path, PathBuf};
@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use address::origin;
 use ombre_trust::Authorities;
-pub use ombre_trust::TrustError as ClientsError;
+pub(crate) use ombre_trust::TrustError as ClientsError;
 use proxy::{Destination, Proxies};
 use reqwest::redirect::Policy;
 use reqwest::{Client, ClientBuilder};
@@ -19,7 +19,7 @@ use rustls::ClientConfig;
 
 /// Builds clients with the same TLS and proxy settings.
 #[derive(Clone, Debug)]
-pub struct Clients {
+pub(crate) struct Clients {
     tls: ClientConfig,
     pub(crate) ca_file: Option<PathBuf>,
     proxies: Proxies,
@@ -35,7 +35,7 @@ impl Clients {
     ///
     /// # Errors
     /// When the file is not PEM or has no certificate.
-    pub fn new(ca_file: Option<&Path>) -> Result<Self, ClientsError> {
+    pub(crate) fn new(ca_file: Option<&Path>) -> Result<Self, ClientsError> {
         Ok(Self {
             tls: Authorities::SystemAnd(ca_file).client_config()?,
             ca_file: ca_file.map(Path::to_owned),
@@ -44,7 +44,7 @@ impl Clients {
     }
 
     /// The TLS settings.
-    pub const fn tls(&self) -> &ClientConfig {
+    pub(crate) const fn tls(&self) -> &ClientConfig {
         &self.tls
     }
 
@@ -52,12 +52,12 @@ impl Clients {
     ///
     /// # Errors
     /// When it cannot be built.
-    pub fn direct(&self, limit: Duration) -> reqwest::Result<Client> {
+    pub(crate) fn direct(&self, limit: Duration) -> reqwest::Result<Client> {
         self.internal().timeout(limit).build()
     }
 
     /// Starts a client for gates, webhooks and identity providers. The caller sets timeouts.
-    pub fn builder(&self) -> ClientBuilder {
+    pub(crate) fn builder(&self) -> ClientBuilder {
         self.start(Destination::External)
     }
 

@@ -10,34 +10,36 @@
 //! The files beside them (`clock`, `http_clients`, `logging`, `metrics`, `runner`, `terminal`, `timestamp`) may be imported
 //! by all folders and import none.
 
-pub mod access;
-pub mod api;
-pub mod audit;
+mod access;
+mod api;
+mod audit;
 pub mod cli;
 mod client;
-pub mod clock;
+mod clock;
 mod envoy_files;
-pub mod envoys;
+mod envoys;
 mod event_file;
-pub mod evidence;
-pub mod experiments;
-pub mod files;
-pub mod ha;
-pub mod http_clients;
+mod evidence;
+mod experiments;
+mod files;
+mod ha;
+mod http_clients;
 mod kubernetes;
-pub mod logging;
-pub mod metrics;
-pub mod notify;
-pub mod policies;
+mod logging;
+mod metrics;
+mod notify;
+mod policies;
 mod release_log;
-pub mod releases;
+mod releases;
 mod runner;
 mod server;
-pub mod store;
-pub mod terminal;
+mod store;
+mod terminal;
 #[cfg(test)]
 mod testing;
-pub mod timestamp;
+mod timestamp;
 pub mod version;
 
-pub use ombre_api::schemas;
+pub use access::token::TokenHash;
+use ombre_api::schemas;
+pub use releases::recording;

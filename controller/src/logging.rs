@@ -5,12 +5,12 @@ pub(crate) mod fields;
 use std::io::{self, IsTerminal};
 
 use clap::ValueEnum;
-pub use ombre_listen::LogLimit;
+pub(crate) use ombre_listen::LogLimit;
 use tracing_subscriber::EnvFilter;
 
 /// The format of the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum LogFormat {
+pub(crate) enum LogFormat {
     /// Human-readable text.
     Text,
     /// One JSON object per line.
@@ -32,7 +32,7 @@ fn filter(directives: Option<&str>) -> EnvFilter {
 }
 
 /// Starts the log. A second call changes nothing.
-pub fn start(format: LogFormat) {
+pub(crate) fn start(format: LogFormat) {
     let builder = tracing_subscriber::fmt()
         .with_env_filter(filter(std::env::var("RUST_LOG").ok().as_deref()))
         .with_writer(io::stderr)

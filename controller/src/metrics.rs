@@ -16,7 +16,7 @@ use prometheus_client::registry::{Metric, Registry, Unit};
 use strum::{IntoStaticStr, VariantArray, VariantNames};
 
 /// The counters and their registry.
-pub struct Metrics {
+pub(crate) struct Metrics {
     /// All of them, to write them.
     pub registry: Registry,
     /// The time to read, check and compile the policy files.
@@ -248,55 +248,55 @@ impl Default for Metrics {
 
 impl Metrics {
     /// Writes to the store that succeeded, or that failed.
-    pub fn store_writes(&self, ok: bool) -> Counter {
+    pub(crate) fn store_writes(&self, ok: bool) -> Counter {
         let labels = [("ok", if ok { "true" } else { "false" })];
         self.store_writes.get_or_create_owned(&labels)
     }
 
     /// Loads of the policy files with this result.
-    pub fn loads(&self, result: LoadResult) -> Counter {
+    pub(crate) fn loads(&self, result: LoadResult) -> Counter {
         let labels = [("result", result.into())];
         self.policy_loads.get_or_create_owned(&labels)
     }
 
     /// Long polls for this document that ended so.
-    pub fn polls(&self, kind: Kind, result: PollResult) -> Counter {
+    pub(crate) fn polls(&self, kind: Kind, result: PollResult) -> Counter {
         let labels = [("kind", kind.name()), ("result", result.into())];
         self.polls.get_or_create_owned(&labels)
     }
 
     /// Reports of outcomes with this result.
-    pub fn reports(&self, result: ReportResult) -> Counter {
+    pub(crate) fn reports(&self, result: ReportResult) -> Counter {
         let labels = [("result", result.into())];
         self.reports.get_or_create_owned(&labels)
     }
 
     /// Counts posted events.
-    pub fn events(&self, result: EventResult) -> Counter {
+    pub(crate) fn events(&self, result: EventResult) -> Counter {
         self.events
             .get_or_create_owned(&[("result", result.into())])
     }
 
     /// Messages on xDS streams about resources of this type.
-    pub fn xds_messages(&self, kind: Type, message: XdsMessage) -> Counter {
+    pub(crate) fn xds_messages(&self, kind: Type, message: XdsMessage) -> Counter {
         let labels = [("resource", kind.short()), ("message", message.into())];
         self.xds_messages.get_or_create_owned(&labels)
     }
 
     /// Configuration updates of clusters with this effect on the breaker.
-    pub fn breaker_updates(&self, effect: Refreshed) -> Counter {
+    pub(crate) fn breaker_updates(&self, effect: Refreshed) -> Counter {
         let labels = [("result", effect.into())];
         self.breaker_updates.get_or_create_owned(&labels)
     }
 
     /// People's commands with this name and result.
-    pub fn commands(&self, command: &'static str, result: CommandResult) -> Counter {
+    pub(crate) fn commands(&self, command: &'static str, result: CommandResult) -> Counter {
         let labels = [("command", command), ("result", result.into())];
         self.commands.get_or_create_owned(&labels)
     }
 
     /// Events for a webhook with this result. `webhook` must not contain secrets.
-    pub fn deliveries(&self, webhook: &str, result: DeliveryResult) -> Counter {
+    pub(crate) fn deliveries(&self, webhook: &str, result: DeliveryResult) -> Counter {
         let result: &str = result.into();
         let labels = [("webhook", webhook), ("result", result)];
         let labels = labels.map(|(name, word)| (name, word.to_owned()));
@@ -304,7 +304,7 @@ impl Metrics {
     }
 
     /// Creates the counters of a webhook.
-    pub fn webhook(&self, webhook: &str) {
+    pub(crate) fn webhook(&self, webhook: &str) {
         for result in DeliveryResult::VARIANTS {
             self.deliveries(webhook, *result);
         }

@@ -3,6 +3,6 @@
 pub(crate) mod audit_export;
 mod event_bus;
 pub(crate) mod signing;
-pub mod webhooks;
+pub(crate) mod webhooks;
 
-pub use event_bus::{BusEvent, EventBus};
+pub(crate) use event_bus::{BusEvent, EventBus};

@@ -2,19 +2,17 @@
 //! with the decisions.
 
 mod active;
-pub mod automation;
-pub mod compiled;
-pub mod earlier_plan;
+pub(crate) mod automation;
+pub(crate) mod compiled;
+pub(crate) mod earlier_plan;
 pub(crate) mod hosts;
-pub mod load;
-pub mod overrides;
-pub mod preview;
+pub(crate) mod load;
+pub(crate) mod overrides;
+pub(crate) mod preview;
 mod propose;
-pub mod provisional;
-pub mod publish;
-pub mod published;
+pub(crate) mod provisional;
+pub(crate) mod publish;
+pub(crate) mod published;
 pub(crate) mod restore_changes;
-pub mod selection;
-pub mod source;
-
-pub use crate::files::{self, watch};
+pub(crate) mod selection;
+pub(crate) mod source;

@@ -8,7 +8,7 @@ mod commands;
 mod confirmations;
 mod envoys;
 mod fail_back;
-pub mod gates;
+pub(crate) mod gates;
 mod handle;
 mod health;
 mod hosts;
@@ -22,7 +22,7 @@ mod replication;
 mod runtime;
 mod sampler;
 mod sentences;
-pub mod series;
+pub(crate) mod series;
 pub(crate) mod simulation;
 mod snapshot;
 mod start;
@@ -54,11 +54,10 @@ use crate::evidence::cluster_traffic::ClusterTraffic;
 use crate::evidence::collector::{Collected, SourceStatus};
 use crate::evidence::guardrails::{GuardrailStore, Guardrails};
 use crate::evidence::statistics::ClusterSamples;
-pub use crate::evidence::{collector, guardrails, pushed, pushed_filter, serving_clusters};
-pub use crate::ha::reports;
+use crate::evidence::{collector, serving_clusters};
 use crate::http_clients::Clients;
 use crate::metrics::Metrics;
-pub use crate::notify::{BusEvent, EventBus, webhooks};
+use crate::notify::BusEvent;
 use crate::policies::publish::Publisher;
 use crate::store::access::{StoreAccess, StoreUnavailable};
 use crate::store::{EnvoyName, Role, Store, StoreError};
@@ -66,24 +65,25 @@ pub(crate) use builds::{
     AuthorizedCancel, AuthorizedRequest, BuildError, Intent, Interruption, JobOptions, Wait,
     behind, moved_with,
 };
-pub use commands::CommandError;
+pub(crate) use commands::CommandError;
 pub(crate) use commands::ForeignPeer;
 use gates::{GateAnswered, GateClient, Gates};
-pub use handle::Handle;
+pub(crate) use handle::Handle;
 pub(crate) use handle::Inbox;
 pub(crate) use health::Detail;
 pub(crate) use preview::trial_request;
-pub use release_metrics::{ALERTS, ReleaseMetrics};
+pub(crate) use release_metrics::ALERTS;
+#[cfg(test)]
+pub(crate) use release_metrics::ReleaseMetrics;
 use runtime::Runtime;
 use sampler::Sampler;
 pub(crate) use sentences::builds::undo_line;
 pub(crate) use sentences::jobs::{job_views, untested_streams};
 pub(crate) use sentences::slots::{builds_status, slots_need, slots_view};
-pub use sentences::{
-    DetailView, GuardrailView, HoldView, TriggerView, add_sentences, details,
-    given as command_sentence, state_after,
+pub(crate) use sentences::{
+    DetailView, HoldView, add_sentences, details, given as command_sentence, state_after,
 };
-pub use snapshot::{BreakerView, HOLDS, ReleaseSnapshot, Running, ServiceView};
+pub(crate) use snapshot::{BreakerView, HOLDS, ReleaseSnapshot, Running, ServiceView};
 
 /// The time between two checks whether every Envoy is prepared for a switch.
 const SWITCH_CHECK: Duration = Duration::from_millis(50);
@@ -136,7 +136,7 @@ impl Message {
 }
 
 /// The release loop of one term as leader.
-pub struct Engine {
+pub(crate) struct Engine {
     publisher: Arc<Publisher>,
     envoys: Arc<Envoys>,
     store: Arc<StoreAccess>,
@@ -180,7 +180,7 @@ pub struct Engine {
 }
 
 /// The parts of the controller that the loop uses.
-pub struct EngineParts {
+pub(crate) struct EngineParts {
     /// Keeps the releases.
     pub store: Arc<StoreAccess>,
     /// Publishes the decisions.

@@ -141,14 +141,12 @@ impl Server {
             xds.add_pods(PodWatch::start(client, settings));
         }
         match self.kubernetes {
-            None => writers.spawn(
-                Loader::with_source(files, set, publisher, metrics, check).run(stop.clone()),
-            ),
+            None => {
+                writers.spawn(Loader::new(files, set, publisher, metrics, check).run(stop.clone()))
+            }
             Some(kubernetes) => {
                 let source = start_kubernetes(&app, files, kubernetes);
-                writers.spawn(
-                    Loader::with_source(source, set, publisher, metrics, check).run(stop.clone()),
-                )
+                writers.spawn(Loader::new(source, set, publisher, metrics, check).run(stop.clone()))
             }
         };
         let publisher = Arc::clone(&app.publisher);

@@ -1,7 +1,7 @@
 //! The store of `ombre-store`, and how the running controller reaches it.
 
-pub mod access;
+pub(crate) mod access;
 mod role;
 
-pub use ombre_store::*;
-pub use role::Role;
+pub(crate) use ombre_store::*;
+pub(crate) use role::Role;

@@ -6,7 +6,7 @@ pub(crate) mod exemplar;
 use std::borrow::Cow;
 
 /// Whether a character has an effect instead of a shape.
-pub fn is_invisible(character: char) -> bool {
+pub(crate) fn is_invisible(character: char) -> bool {
     character.is_control()
         || matches!(
             character,
@@ -15,7 +15,7 @@ pub fn is_invisible(character: char) -> bool {
 }
 
 /// The text in one line, with `\u{1b}` for ESC.
-pub fn escaped(text: &str) -> Cow<'_, str> {
+pub(crate) fn escaped(text: &str) -> Cow<'_, str> {
     if !text.chars().any(is_invisible) {
         return text.into();
     }
@@ -31,7 +31,7 @@ pub fn escaped(text: &str) -> Cow<'_, str> {
 
 /// Several lines, or JSON, with `\u001b` for ESC. JSON stays JSON. CI runners execute `##[…]` anywhere in a line, so that is
 /// escaped too.
-pub fn escaped_lines(text: &str) -> String {
+pub(crate) fn escaped_lines(text: &str) -> String {
     let mut shown = String::with_capacity(text.len());
     for character in text.chars() {
         match character != '\n' && is_invisible(character) {

@@ -10,7 +10,7 @@ use serde::Serializer;
 const FAR: &str = "the far future";
 
 /// Formats a time.
-pub fn text(time: SystemTime) -> String {
+pub(crate) fn text(time: SystemTime) -> String {
     humantime::format_rfc3339_millis(time).to_string()
 }
 
@@ -26,13 +26,13 @@ pub(crate) fn moment(text: &str) -> Option<Moment> {
 }
 
 /// Formats a time for people.
-pub fn short(moment: Moment) -> String {
+pub(crate) fn short(moment: Moment) -> String {
     let time = UNIX_EPOCH.checked_add(Duration::from_millis(moment.unix_millis()));
     time.map_or_else(|| FAR.to_owned(), short_time)
 }
 
 /// Formats a time of the system's clock for people.
-pub fn short_time(time: SystemTime) -> String {
+pub(crate) fn short_time(time: SystemTime) -> String {
     let mut text = String::new();
     match write!(text, "{}", humantime::format_rfc3339_seconds(time)) {
         Ok(()) => text,
@@ -41,7 +41,7 @@ pub fn short_time(time: SystemTime) -> String {
 }
 
 /// Formats a span for people, in its two largest units: `4m 43s`, `2h 5m`.
-pub fn span(span: Millis) -> String {
+pub(crate) fn span(span: Millis) -> String {
     const MINUTE: u64 = 60;
     const HOUR: u64 = 60 * MINUTE;
     const DAY: u64 = 24 * HOUR;
@@ -60,12 +60,12 @@ pub fn span(span: Millis) -> String {
 }
 
 /// Formats a moment of this run, by what the system clock shows now.
-pub fn text_of(moment: Instant) -> String {
+pub(crate) fn text_of(moment: Instant) -> String {
     text(date(moment))
 }
 
 /// The date of a moment of this run, by what the system clock shows now.
-pub fn date(moment: Instant) -> SystemTime {
+pub(crate) fn date(moment: Instant) -> SystemTime {
     let date = SystemTime::now().checked_sub(moment.elapsed());
     date.unwrap_or(UNIX_EPOCH).max(UNIX_EPOCH)
 }
@@ -74,7 +74,7 @@ pub fn date(moment: Instant) -> SystemTime {
 ///
 /// # Errors
 /// When the serializer fails.
-pub fn serialize<S: Serializer>(moment: &Instant, serializer: S) -> Result<S::Ok, S::Error> {
+pub(crate) fn serialize<S: Serializer>(moment: &Instant, serializer: S) -> Result<S::Ok, S::Error> {
     serializer.serialize_str(&text_of(*moment))
 }
 
@@ -82,7 +82,7 @@ pub fn serialize<S: Serializer>(moment: &Instant, serializer: S) -> Result<S::Ok
 ///
 /// # Errors
 /// When the serializer fails.
-pub fn serialize_option<S: Serializer>(
+pub(crate) fn serialize_option<S: Serializer>(
     moment: &Option<Instant>,
     serializer: S,
 ) -> Result<S::Ok, S::Error> {

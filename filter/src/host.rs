@@ -104,7 +104,6 @@ pub trait Uploads: Clock {
 
 /// Why a call was not sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum CallError {
     /// This Envoy has no such cluster.
     NoCluster,

@@ -64,7 +64,6 @@ pub struct BuildsView {
 
 /// The slots and builds of a service, with what is left to do.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
-#[non_exhaustive]
 pub struct BuildsStatus {
     /// The slots and builds.
     #[serde(flatten)]
@@ -130,7 +129,6 @@ pub struct BuildsStatus {
 
 /// A build's deployment to home while that serves.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
-#[non_exhaustive]
 pub struct RollView {
     /// `due`, `deploying`, `interrupted`, `watching` or `failed`.
     #[schema(value_type = String)]

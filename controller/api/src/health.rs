@@ -7,7 +7,6 @@ use crate::messages::Attention;
 
 /// The versions of a service with `degrade`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
-#[non_exhaustive]
 pub struct ServiceHealth {
     /// The service.
     pub service: String,
@@ -27,7 +26,6 @@ pub struct ServiceHealth {
 
 /// The requests that a deprecated API version still gets, without those that have failed over to it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[non_exhaustive]
 pub struct DeprecatedVersion {
     /// Its API number.
     pub api: String,
@@ -39,7 +37,6 @@ pub struct DeprecatedVersion {
 
 /// One version. The figures are those of the last 10 seconds, or of the last minute if the service is quiet.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
-#[non_exhaustive]
 pub struct VersionHealth {
     /// Its name.
     pub version: String,
@@ -76,7 +73,6 @@ pub struct VersionHealth {
 
 /// The requests of a version in a span of time.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
-#[non_exhaustive]
 pub struct VersionTraffic {
     /// The end of the span, in Unix milliseconds.
     pub at: u64,
@@ -92,7 +88,6 @@ pub struct VersionTraffic {
 
 /// A time in which the stable version served another version's requests.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[non_exhaustive]
 pub struct TakeoverPeriod {
     /// Its beginning, in Unix milliseconds.
     pub began: u64,

@@ -5,7 +5,6 @@ use utoipa::ToSchema;
 
 /// A job that has not ended.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[non_exhaustive]
 pub struct JobView {
     /// Its service.
     pub service: String,
@@ -27,7 +26,6 @@ pub struct JobView {
 /// Ends the jobs of a build.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-#[non_exhaustive]
 pub struct CancelRequest {
     /// The build. By default it is that of the running job, or else of the first one in the queue.
     pub build: Option<String>,
@@ -39,7 +37,6 @@ pub struct CancelRequest {
 
 /// What a cancellation has done.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
-#[non_exhaustive]
 pub struct Cancellation {
     /// As a sentence.
     pub text: String,

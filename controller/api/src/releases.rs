@@ -6,7 +6,6 @@ use utoipa::ToSchema;
 
 /// Releases, the newest first.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
-#[non_exhaustive]
 pub struct ReleaseRecords {
     /// The records.
     pub releases: Vec<ReleaseRecord>,
@@ -14,7 +13,6 @@ pub struct ReleaseRecords {
 
 /// One attempt to ship a build, from its deployment to its return home.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[non_exhaustive]
 pub struct ReleaseRecord {
     /// The service.
     pub service: String,
@@ -40,7 +38,6 @@ pub struct ReleaseRecord {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema, Display)]
 #[serde(rename_all = "snake_case")]
 #[strum(serialize_all = "snake_case")]
-#[non_exhaustive]
 pub enum ReleaseResult {
     /// It has no verdict yet, or is being watched.
     #[default]

@@ -5,7 +5,6 @@ use utoipa::ToSchema;
 
 /// The stages that a build takes.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
-#[non_exhaustive]
 pub struct Stages {
     /// The shares of its ramp in percent, from the policy's weight on.
     pub shares: Vec<f64>,

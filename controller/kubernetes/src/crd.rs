@@ -1,6 +1,6 @@
 //! The CustomResourceDefinition of `Release`, generated from the types of the policy language.
 
-use ombre_language::raw::ParsedService;
+use ombre_language::raw::RawService;
 use schemars::JsonSchema;
 use schemars::generate::SchemaSettings;
 use serde_json::{Map, Value, json};
@@ -79,7 +79,7 @@ pub fn definition() -> Value {
 }
 
 fn spec() -> Value {
-    let mut spec = Value::from(schema::<ParsedService>());
+    let mut spec = Value::from(schema::<RawService>());
     replace(&mut spec, "name", "deployments", schema::<Deployments>());
     replace(&mut spec, "", "workload", schema::<Workload>());
     if let Some(fields) = spec.as_object_mut() {

@@ -6,7 +6,7 @@ use ombre_language::compile::compile;
 use ombre_language::load::{Files, Loaded, SourceFile, load, load_other};
 use ombre_language::policy::SlotTables;
 use ombre_language::problem::{Problem, Problems};
-use ombre_language::raw::ParsedPolicy;
+use ombre_language::raw::RawPolicy;
 use ombre_plan::decisions::DecisionTable;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
@@ -146,7 +146,7 @@ pub(crate) fn check(
         .retain(|it| !(spec.is_member() && inherited.iter().any(|own| it.path.starts_with(own))));
     let namespace = &key.namespace;
     // On the types that the policy is loaded from, so that no spelling gets past it.
-    load_other(file, |at, raw: ParsedPolicy| {
+    load_other(file, |at, raw: RawPolicy| {
         for (at, service) in at.key("services").items(&raw.services.unwrap_or_default()) {
             Tenant {
                 settings,

@@ -6,10 +6,9 @@ pub mod binding;
 #[cfg_attr(not(feature = "client"), path = "no_client.rs")]
 pub mod client;
 pub mod command;
-mod compat;
 pub mod crd;
 mod declaration;
-pub mod deployment;
+mod deployment;
 mod document;
 pub mod endpoints;
 mod json;
@@ -21,12 +20,12 @@ mod quota;
 pub mod reconcile;
 mod record;
 pub mod selector;
-pub mod service;
+mod service;
 pub mod settings;
 mod spec;
 pub mod status;
 mod tenancy;
 #[cfg(test)]
 mod testing;
-pub mod track;
+mod track;
 pub mod workload;

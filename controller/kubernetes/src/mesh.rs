@@ -25,7 +25,6 @@ pub type MeshObjects = BTreeMap<Kind, Listing<Value>>;
 
 /// The consumers of the mirror, which watches each kind once for all of them.
 #[derive(Default)]
-#[non_exhaustive]
 pub struct Subscribers {
     /// Notified only of changes that may change a policy document.
     pub documents: Option<Sender<Objects>>,

@@ -2,7 +2,7 @@
 //! service could do to others, or make the controller do, needs a grant or is refused.
 
 use ombre_language::Field;
-use ombre_language::raw::{ParsedService, RawRoute, RawVerification, RawWrites};
+use ombre_language::raw::{RawRoute, RawService, RawVerification, RawWrites};
 use url::Url;
 
 use crate::settings::{Grant, Settings};
@@ -18,7 +18,7 @@ pub(crate) struct Tenant<'s> {
 
 impl Tenant<'_> {
     /// Reports what the namespace may not do.
-    pub(crate) fn check(&self, at: &Field<'_>, service: &ParsedService) {
+    pub(crate) fn check(&self, at: &Field<'_>, service: &RawService) {
         for (at, route) in at.key("routes").items(&service.routes) {
             // The routes of a bound Release only name parts of what goes to its own Services.
             if service.bind.is_none() {

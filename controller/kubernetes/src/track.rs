@@ -10,7 +10,7 @@ use crate::deployment::{Deployment, Rollout};
 /// Where a pair of Deployments stands. It is stored with the policy that follows from it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Track {
+pub(crate) enum Track {
     /// The stable Deployment serves all. A candidate with this revision is no new build, also after the stable
     /// Deployment has moved on. For a workload, this is the stable build's ID.
     Settled(Option<String>),
@@ -22,7 +22,7 @@ pub enum Track {
 
 /// One attempt to release a pod template.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Build {
+pub(crate) struct Build {
     pub(crate) revision: String,
     pub(crate) image: String,
     /// The start of the Release's uid, and the candidate's generation when the template appeared.

@@ -20,7 +20,6 @@ const MAX_CLIENTS: usize = 100;
 
 /// A client that was recently refused.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct ExpiredClient {
     /// The names in its certificate.
     pub names: CertificateNames,

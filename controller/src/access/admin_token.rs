@@ -12,7 +12,7 @@ use super::token::{Token, TokenHash};
 use crate::store::sealed;
 
 /// The name of the file in the state directory.
-pub const FILE: &str = "admin-token";
+pub(crate) const FILE: &str = "admin-token";
 const OWNER_ONLY: u32 = 0o600;
 /// A shorter text in the file is what is left of a write that was cut off.
 const SHORTEST: usize = 32;
@@ -21,7 +21,7 @@ const SHORTEST: usize = 32;
 ///
 /// # Errors
 /// When the file can neither be read nor written.
-pub fn open(state_dir: &Path) -> io::Result<TokenHash> {
+pub(crate) fn open(state_dir: &Path) -> io::Result<TokenHash> {
     let path = state_dir.join(FILE);
     match fs::read(&path).map(|bytes| text::token(&bytes)) {
         Ok(Ok(token)) if token.len() >= SHORTEST => {

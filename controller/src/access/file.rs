@@ -21,7 +21,7 @@ use crate::files::{Inventory, Reader};
 const INTERVAL: Duration = Duration::from_secs(2);
 
 /// An access file that is followed.
-pub struct AccessFile {
+pub(crate) struct AccessFile {
     path: PathBuf,
     access: Arc<Access>,
     audit: Audit,
@@ -33,7 +33,7 @@ pub struct AccessFile {
 
 impl AccessFile {
     /// Reads the file for the first time.
-    pub fn open(
+    pub(crate) fn open(
         path: PathBuf,
         access: Arc<Access>,
         audit: Audit,
@@ -51,7 +51,7 @@ impl AccessFile {
     }
 
     /// Follows the file until `stop` becomes true.
-    pub async fn run(mut self, mut stop: watch::Receiver<bool>) {
+    pub(crate) async fn run(mut self, mut stop: watch::Receiver<bool>) {
         let mut watch = Watch::default();
         loop {
             watch.follow(&Inventory::unread(std::slice::from_ref(&self.path)));

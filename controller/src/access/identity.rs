@@ -14,7 +14,7 @@ const MAX_LISTED_GROUPS: usize = 30;
 /// Who has signed in.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Identity {
+pub(crate) enum Identity {
     /// The holder of this token.
     Token(TokenHash),
     /// A user of an OIDC provider.
@@ -25,7 +25,7 @@ pub enum Identity {
 
 /// A workload as its issuer describes it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Workload {
+pub(crate) struct Workload {
     /// The issuer.
     pub issuer: String,
     /// Whom the token is for.
@@ -36,7 +36,7 @@ pub struct Workload {
 
 /// A user as the provider describes it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct OidcUser {
+pub(crate) struct OidcUser {
     /// The provider.
     pub issuer: String,
     /// The name for the history.
@@ -47,7 +47,7 @@ pub struct OidcUser {
 
 /// An identity, for a limited time.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Proven {
+pub(crate) struct Proven {
     /// Who it is.
     pub identity: Identity,
     /// When the session or the JWT ends.

@@ -30,18 +30,18 @@ use crate::clock::wall;
 use crate::http_clients::Clients;
 use claims::Claims;
 use discovery::{Discovery, Provider};
-pub use error::OidcError;
+pub(crate) use error::OidcError;
 use error::ProviderError;
 use jwt::{Jwk, Jwt, KeySet};
-pub use settings::{GroupRole, OidcSettings, secure_url};
+pub(crate) use settings::{OidcSettings, secure_url};
 pub(super) use workload::RawJwt;
-pub use workload::WorkloadRule;
+pub(crate) use workload::WorkloadRule;
 
 /// How long the provider may take to answer.
 const TIME_LIMIT: Duration = Duration::from_secs(5);
 
 /// The client of the issuers that the access file names.
-pub struct OidcClient {
+pub(crate) struct OidcClient {
     client: Client,
     /// By issuer. Only those of the access file are ever asked.
     discoveries: Mutex<BTreeMap<String, Arc<Discovery>>>,
@@ -49,7 +49,7 @@ pub struct OidcClient {
 
 /// One sign-in of a browser.
 #[derive(Clone, Copy)]
-pub struct CodeFlow<'a> {
+pub(crate) struct CodeFlow<'a> {
     /// The address of the console. The provider accepts only those that are registered.
     pub redirect_uri: &'a str,
     /// The secret of PKCE. State and nonce follow from it.
@@ -58,7 +58,7 @@ pub struct CodeFlow<'a> {
 
 impl OidcClient {
     /// A client that has asked nothing yet.
-    pub fn new(clients: &Clients) -> reqwest::Result<Self> {
+    pub(crate) fn new(clients: &Clients) -> reqwest::Result<Self> {
         let client = clients.builder().timeout(TIME_LIMIT).build()?;
         Ok(Self {
             client,
@@ -67,7 +67,7 @@ impl OidcClient {
     }
 
     /// Where the browser signs in.
-    pub async fn authorization_url(
+    pub(crate) async fn authorization_url(
         &self,
         settings: &OidcSettings,
         flow: CodeFlow<'_>,
@@ -89,7 +89,7 @@ impl OidcClient {
     }
 
     /// Exchanges the code that the browser brought for its user.
-    pub async fn redeem(
+    pub(crate) async fn redeem(
         &self,
         settings: &OidcSettings,
         flow: CodeFlow<'_>,
@@ -126,7 +126,11 @@ impl OidcClient {
     }
 
     /// What a bearer token of the people's provider proves.
-    pub async fn verify(&self, settings: &OidcSettings, token: &str) -> Result<Proven, OidcError> {
+    pub(crate) async fn verify(
+        &self,
+        settings: &OidcSettings,
+        token: &str,
+    ) -> Result<Proven, OidcError> {
         let audience = settings.audience.as_ref().unwrap_or(&settings.client_id);
         let claims = self
             .claims(&Jwt::parse(token)?, &settings.issuer, &[audience])
@@ -193,7 +197,7 @@ async fn read_keys(file: &Path) -> Result<Vec<Jwk>, ProviderError> {
 
 impl CodeFlow<'_> {
     /// What the provider sends back to the browser that began this flow.
-    pub fn state(&self) -> String {
+    pub(crate) fn state(&self) -> String {
         self.digest("state")
     }
 

@@ -8,7 +8,7 @@ use super::permission::{Permission, Role};
 
 /// Who asks. Its name is the actor in the history and in the audit log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Principal {
+pub(crate) struct Principal {
     /// Its name in the access file, or that of the way by which it came, such as `admin-token`.
     pub name: String,
     /// What it may do.
@@ -19,11 +19,11 @@ pub struct Principal {
 
 /// Names of services, in which `*` stands for any text.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ServicePatterns(Vec<String>);
+pub(crate) struct ServicePatterns(Vec<String>);
 
 impl Principal {
     /// A principal that has its role for all services.
-    pub fn of_all_services(name: impl Into<String>, role: Role) -> Self {
+    pub(crate) fn of_all_services(name: impl Into<String>, role: Role) -> Self {
         Self {
             name: name.into(),
             role,
@@ -32,12 +32,12 @@ impl Principal {
     }
 
     /// Whether its role has the permission.
-    pub fn may(&self, permission: Permission) -> bool {
+    pub(crate) fn may(&self, permission: Permission) -> bool {
         self.role.may(permission)
     }
 
     /// The actor in the history: `alice`, or `alice for bob` when the request names a person beside the principal.
-    pub fn actor(&self, person: Option<&str>) -> String {
+    pub(crate) fn actor(&self, person: Option<&str>) -> String {
         match person {
             Some(person) if person != self.name => format!("{} for {person}", self.name),
             _ => self.name.clone(),
@@ -47,22 +47,22 @@ impl Principal {
 
 impl ServicePatterns {
     /// These patterns.
-    pub fn new(patterns: Vec<String>) -> Self {
+    pub(crate) fn new(patterns: Vec<String>) -> Self {
         Self(patterns)
     }
 
     /// All services, also those that a later policy adds.
-    pub fn all() -> Self {
+    pub(crate) fn all() -> Self {
         Self(vec!["*".to_owned()])
     }
 
     /// Whether every possible name matches.
-    pub fn are_all(&self) -> bool {
+    pub(crate) fn are_all(&self) -> bool {
         self.0.iter().any(|pattern| pattern == "*")
     }
 
     /// Whether the service's name matches one of the patterns.
-    pub fn contain(&self, service: &str) -> bool {
+    pub(crate) fn contain(&self, service: &str) -> bool {
         self.0.iter().any(|pattern| matches(pattern, service))
     }
 }

@@ -67,7 +67,7 @@ impl PublicRoute {
 ///
 /// # Errors
 /// Every mistake in it. No message contains a token.
-pub fn load(path: &Path) -> Result<AccessRules, Problems> {
+pub(crate) fn load(path: &Path) -> Result<AccessRules, Problems> {
     let file = Reader::default().file(path);
     parse(SourceFile {
         name: file.path,
@@ -79,7 +79,7 @@ pub fn load(path: &Path) -> Result<AccessRules, Problems> {
 ///
 /// # Errors
 /// As [`load`].
-pub fn parse(source: SourceFile) -> Result<AccessRules, Problems> {
+pub(crate) fn parse(source: SourceFile) -> Result<AccessRules, Problems> {
     load_other(source, check).map_err(|problems| without_tokens(&problems))
 }
 

@@ -10,11 +10,11 @@ use super::principal::Principal;
 use super::token::TokenHash;
 
 /// The name of the principal with the token in the state directory.
-pub const ADMIN_TOKEN: &str = "admin-token";
+pub(crate) const ADMIN_TOKEN: &str = "admin-token";
 
 /// Who has access, by which proof.
 #[derive(Clone, Debug, Default)]
-pub struct AccessRules {
+pub(crate) struct AccessRules {
     /// Whether `/metrics` is open.
     pub open_metrics: bool,
     /// Whether `/readyz` is open.
@@ -29,7 +29,7 @@ pub struct AccessRules {
 
 /// A principal and its proofs, each of which is enough.
 #[derive(Clone, Debug)]
-pub struct Member {
+pub(crate) struct Member {
     /// The principal.
     pub principal: Arc<Principal>,
     /// The hashes of its tokens. Two are valid while one is being replaced.
@@ -40,7 +40,7 @@ pub struct Member {
 
 /// A name in a client certificate.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum CertificateName {
+pub(crate) enum CertificateName {
     /// A DNS name, without regard to case. `*` stands for one label.
     Dns(String),
     /// A SPIFFE ID: trust domain and whole path.
@@ -49,7 +49,7 @@ pub enum CertificateName {
 
 impl AccessRules {
     /// Without an access file: the token in the state directory allows everything.
-    pub fn of_admin_token(hash: TokenHash) -> Self {
+    pub(crate) fn of_admin_token(hash: TokenHash) -> Self {
         let principal = Principal::of_all_services(ADMIN_TOKEN, Role::Admin);
         Self {
             open_metrics: true,
@@ -64,7 +64,7 @@ impl AccessRules {
     }
 
     /// Whether a route with this permission is open to everybody.
-    pub const fn are_open_for(&self, permission: Permission) -> bool {
+    pub(crate) const fn are_open_for(&self, permission: Permission) -> bool {
         match permission {
             Permission::Open => true,
             Permission::Metrics => self.open_metrics,
@@ -74,12 +74,12 @@ impl AccessRules {
     }
 
     /// The principal with this token.
-    pub fn with_token(&self, token: &[u8]) -> Option<&Arc<Principal>> {
+    pub(crate) fn with_token(&self, token: &[u8]) -> Option<&Arc<Principal>> {
         self.with_hash(&TokenHash::of(token))
     }
 
     /// The principal whose token has this hash. All are compared, so that the time does not show which one matches.
-    pub fn with_hash(&self, hash: &TokenHash) -> Option<&Arc<Principal>> {
+    pub(crate) fn with_hash(&self, hash: &TokenHash) -> Option<&Arc<Principal>> {
         let tokens = self.members.iter().flat_map(|member| {
             let tokens = member.tokens.iter();
             tokens.map(|known| (known, &member.principal))
@@ -94,7 +94,7 @@ impl AccessRules {
     }
 
     /// The first principal with a name of this certificate.
-    pub fn with_certificate(&self, names: &CertificateNames) -> Option<&Arc<Principal>> {
+    pub(crate) fn with_certificate(&self, names: &CertificateNames) -> Option<&Arc<Principal>> {
         let mut members = self.members.iter();
         let found = members.find(|member| {
             let expected = member.certificate.as_ref();
@@ -106,7 +106,7 @@ impl AccessRules {
 
 impl CertificateName {
     /// Whether this is the name, as it is in the certificate.
-    pub fn is(&self, name: &str) -> bool {
+    pub(crate) fn is(&self, name: &str) -> bool {
         match self {
             Self::Spiffe(id) => id == name,
             // A URI is no DNS name, whatever the pattern is.

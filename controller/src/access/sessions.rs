@@ -22,7 +22,7 @@ const PATIENCE: Duration = Duration::from_millis(500);
 const UNCONFIRMED: Duration = Duration::from_secs(300);
 
 /// All sessions.
-pub struct Sessions {
+pub(crate) struct Sessions {
     store: Arc<StoreAccess>,
     turn: Arc<tokio::sync::Mutex<()>>,
     /// Sessions that the store had, and when it was asked.
@@ -31,7 +31,7 @@ pub struct Sessions {
 
 impl Sessions {
     /// The sessions in this store.
-    pub fn new(store: Arc<StoreAccess>) -> Self {
+    pub(crate) fn new(store: Arc<StoreAccess>) -> Self {
         Self {
             store,
             turn: Arc::default(),
@@ -40,7 +40,7 @@ impl Sessions {
     }
 
     /// Stores a session or a link of this principal.
-    pub async fn begin(
+    pub(crate) async fn begin(
         &self,
         kind: SessionKind,
         hash: TokenHash,
@@ -58,7 +58,7 @@ impl Sessions {
 
     /// What the session of a browser proves, unless it has ended. While the database is away, sessions that this controller
     /// knows go on for a while: the console is where people learn of that.
-    pub async fn find(&self, hash: TokenHash) -> Result<Option<Proven>, StoreUnavailable> {
+    pub(crate) async fn find(&self, hash: TokenHash) -> Result<Option<Proven>, StoreUnavailable> {
         let cached = self.cache.lock().get(&hash).cloned();
         let cached = cached
             .filter(|(proven, asked)| proven.expires > wall() && asked.elapsed() < UNCONFIRMED);
@@ -83,7 +83,7 @@ impl Sessions {
     }
 
     /// Ends a session or a link, and returns what it proved.
-    pub async fn end(
+    pub(crate) async fn end(
         &self,
         kind: SessionKind,
         hash: TokenHash,

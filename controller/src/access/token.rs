@@ -8,11 +8,11 @@ use sha2::{Digest, Sha256};
 use subtle::ConstantTimeEq;
 
 /// Scanners for leaked secrets find tokens by it.
-pub const PREFIX: &str = "ombre_";
+pub(crate) const PREFIX: &str = "ombre_";
 const ALGORITHM: &str = "sha256:";
 
 /// A new token. Its text is shown once and stored nowhere but in the file of the admin token.
-pub struct Token(String);
+pub(crate) struct Token(String);
 
 /// The SHA-256 of a token. A token has so many bits that a fast hash is enough.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -23,19 +23,19 @@ impl Token {
     ///
     /// # Errors
     /// When the system has no random numbers.
-    pub fn create() -> Result<Self, getrandom::Error> {
+    pub(crate) fn create() -> Result<Self, getrandom::Error> {
         let mut bits = [0; 32];
         getrandom::fill(&mut bits)?;
         Ok(Self(format!("{PREFIX}{}", hex::encode(bits))))
     }
 
     /// The secret itself.
-    pub fn secret(&self) -> &str {
+    pub(crate) fn secret(&self) -> &str {
         &self.0
     }
 
     /// What the access file has of it.
-    pub fn hash(&self) -> TokenHash {
+    pub(crate) fn hash(&self) -> TokenHash {
         TokenHash::of(self.0.as_bytes())
     }
 }

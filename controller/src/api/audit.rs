@@ -19,7 +19,7 @@ const MOST_ENTRIES: u32 = 1000;
 
 /// Entries of the audit log, newest first.
 #[derive(Serialize, ToSchema)]
-pub struct AuditLog {
+pub(crate) struct AuditLog {
     entries: Vec<AuditRecord>,
 }
 
@@ -48,7 +48,7 @@ pub(super) fn record_unstored(
 #[utoipa::path(get, path = "/v1/audit", operation_id = "audit", tag = "audit",
     params(AuditQuery),
     responses((status = 200, description = "lists audit log entries, newest first", body = AuditLog), Invalid, Unavailable))]
-pub async fn get(
+pub(crate) async fn get(
     State(app): State<App>,
     query: Result<Query<AuditQuery>, QueryRejection>,
 ) -> Result<Json<AuditLog>, ApiError> {

@@ -8,7 +8,7 @@ use serde::de::DeserializeOwned;
 use super::errors::ApiError;
 
 /// The largest body that is accepted, in bytes.
-pub const LIMIT: usize = 1 << 20;
+pub(crate) const LIMIT: usize = 1 << 20;
 
 /// Reads a body that has to be `what`, for the error message.
 pub(super) fn json<T: DeserializeOwned>(

@@ -7,7 +7,7 @@ use axum::extract::rejection::BytesRejection;
 use axum::extract::{Path, State};
 use axum::{Extension, Json};
 use ombre_api::error::ErrorCode;
-pub use ombre_api::messages::CommandRequest;
+pub(crate) use ombre_api::messages::CommandRequest;
 use ombre_release::machine::{Command, CommandRequest as ReleaseCommand, Expected};
 use serde::Serialize;
 use utoipa::ToSchema;
@@ -27,7 +27,7 @@ const LONGEST_REASON: usize = 2000;
 
 /// A release after a command.
 #[derive(Serialize, ToSchema)]
-pub struct CommandResponse {
+pub(crate) struct CommandResponse {
     /// What the command did.
     done: String,
     /// Whether the phase or the share changed.
@@ -41,7 +41,7 @@ pub struct CommandResponse {
     params(("service" = String, Path, description = "the service")),
     request_body = CommandRequest,
     responses((status = 200, description = "runs a command on a release, and returns its effect and the updated release", body = CommandResponse), Invalid, NotFound, Conflict, TooLarge, Unavailable))]
-pub async fn post(
+pub(crate) async fn post(
     State(app): State<App>,
     Path(name): Path<String>,
     Extension(principal): Extension<Arc<Principal>>,

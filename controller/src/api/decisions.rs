@@ -17,7 +17,7 @@ use crate::schemas;
 
 /// The decisions that hold.
 #[derive(Serialize, ToSchema)]
-pub struct DecisionsResponse {
+pub(crate) struct DecisionsResponse {
     #[schema(value_type = u64)]
     revision: Revision,
     #[schema(value_type = u64)]
@@ -33,7 +33,7 @@ pub struct DecisionsResponse {
 /// `GET /v1/decisions`.
 #[utoipa::path(get, path = "/v1/decisions", operation_id = "decisions", tag = "policy",
     responses((status = 200, description = "returns the current decisions: shares, degraded versions, write freezes and disabled routes", body = DecisionsResponse), Conflict))]
-pub async fn get(
+pub(crate) async fn get(
     State(app): State<App>,
     Extension(principal): Extension<Arc<Principal>>,
 ) -> Result<Json<DecisionsResponse>, ApiError> {

@@ -1,12 +1,9 @@
 //! `POST /v1/delivery/{kind}`: the long poll by which filters get documents. It is answered at once when there is a newer
 //! one, else as soon as there is, else with 304 after half a minute.
 
-mod compat;
-
 use std::sync::Arc;
 use std::time::Instant;
 
-use axum::Extension;
 use axum::body::Bytes;
 use axum::extract::rejection::BytesRejection;
 use axum::extract::{Path, State};
@@ -29,8 +26,6 @@ use crate::metrics::PollResult;
 use crate::policies::published::PublishedDocument;
 use crate::schemas;
 use crate::store::Freshness;
-#[expect(deprecated, reason = "keeps the released path")]
-pub use compat::poll;
 
 /// Polls under a wrong name, which their clients repeat every few seconds.
 static REFUSED: LogLimit = LogLimit::new();
@@ -41,7 +36,7 @@ static AHEAD: LogLimit = LogLimit::new();
 /// What a client has.
 #[derive(Clone, Copy, Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub struct PollRequest {
+pub(crate) struct PollRequest {
     /// The revision of its document; 0 if it has none.
     pub after: u64,
 }

@@ -3,20 +3,20 @@
 
 pub(super) mod answers;
 pub(super) mod decisions;
-pub mod evidence;
-pub mod fields;
+pub(crate) mod evidence;
+pub(crate) mod fields;
 pub(super) mod metrics;
 pub(super) mod routes;
 
 use serde_json::{Value, json};
 
-use crate::releases::BusEvent;
+use crate::notify::BusEvent;
 
 /// The OpenAPI tag of the routes of this module.
 const TAG: &str = "deprecated";
 
 /// The data of an event, for streams and webhooks.
-pub fn event_text(data: &Value) -> String {
+pub(crate) fn event_text(data: &Value) -> String {
     fields::ENTRY.added_to(data).to_string()
 }
 

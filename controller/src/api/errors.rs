@@ -19,7 +19,7 @@ use crate::store::access::StoreUnavailable;
 /// An answer that is an error.
 #[derive(Clone, Debug, Serialize, ToSchema)]
 #[schema(as = Error)]
-pub struct ApiError {
+pub(crate) struct ApiError {
     #[serde(skip)]
     http: StatusCode,
     /// The kind of the error, for programs.
@@ -38,7 +38,7 @@ pub struct ApiError {
 
 impl ApiError {
     /// An error with one sentence that says what to do.
-    pub fn new(code: StatusCode, detail: impl Into<String>) -> Self {
+    pub(crate) fn new(code: StatusCode, detail: impl Into<String>) -> Self {
         Self {
             http: code,
             code: ErrorCode::of_status(code.as_u16()),
@@ -50,12 +50,12 @@ impl ApiError {
     }
 
     /// The request is not valid.
-    pub fn bad_request(detail: impl Into<String>) -> Self {
+    pub(crate) fn bad_request(detail: impl Into<String>) -> Self {
         Self::new(StatusCode::BAD_REQUEST, detail)
     }
 
     /// The request is not valid in these places.
-    pub fn invalid(detail: impl Into<String>, problems: &Problems) -> Self {
+    pub(crate) fn invalid(detail: impl Into<String>, problems: &Problems) -> Self {
         Self {
             problems: problems.iter().cloned().collect(),
             ..Self::bad_request(detail)
@@ -68,7 +68,7 @@ impl ApiError {
     }
 
     /// The principal may not do this.
-    pub fn forbidden(detail: impl Into<String>) -> Self {
+    pub(crate) fn forbidden(detail: impl Into<String>) -> Self {
         Self::new(StatusCode::FORBIDDEN, detail)
     }
 
@@ -78,33 +78,33 @@ impl ApiError {
     }
 
     /// There is no route with this path.
-    pub fn no_route() -> Self {
+    pub(crate) fn no_route() -> Self {
         Self::not_found("no such endpoint")
     }
 
     /// The same with a more specific code.
     #[must_use]
-    pub fn with_code(self, code: ErrorCode) -> Self {
+    pub(crate) fn with_code(self, code: ErrorCode) -> Self {
         Self { code, ..self }
     }
 
     /// The status code.
-    pub const fn status(&self) -> u16 {
+    pub(crate) const fn status(&self) -> u16 {
         self.status
     }
 
     /// What is wrong, and what to do.
-    pub fn detail(&self) -> &str {
+    pub(crate) fn detail(&self) -> &str {
         &self.detail
     }
 
     /// Something is not available now. The client may try again.
-    pub fn unavailable(detail: impl Into<String>) -> Self {
+    pub(crate) fn unavailable(detail: impl Into<String>) -> Self {
         Self::new(StatusCode::SERVICE_UNAVAILABLE, detail)
     }
 
     /// There has been no valid policy yet.
-    pub fn no_policy() -> Self {
+    pub(crate) fn no_policy() -> Self {
         Self::new(
             StatusCode::CONFLICT,
             "there is no valid policy yet; see /v1/status for the reason",
@@ -113,7 +113,7 @@ impl ApiError {
     }
 
     /// An unexpected failure. Its cause is logged, not answered.
-    pub fn internal(error: &(dyn std::error::Error + 'static)) -> Self {
+    pub(crate) fn internal(error: &(dyn std::error::Error + 'static)) -> Self {
         tracing::error!(error, "request failed unexpectedly");
         Self::new(
             StatusCode::INTERNAL_SERVER_ERROR,

@@ -35,7 +35,7 @@ const RECHECK: Duration = Duration::from_secs(5);
 #[derive(Deserialize, IntoParams)]
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
-pub struct EventsQuery {
+pub(crate) struct EventsQuery {
     /// Also the input of the release loop, which `ombre simulate` reads.
     #[serde(default)]
     recording: bool,
@@ -45,7 +45,7 @@ pub struct EventsQuery {
 #[utoipa::path(get, path = "/v1/events", operation_id = "events", tag = "releases",
     params(EventsQuery),
     responses((status = 200, description = "streams the server-sent events `begun`, `transition`, `promoted`, `gate`, `alert`, `command` (followed by the deprecated `order`), `refused`, `edit`, `breaker`, `takeover` and `recording`; `missed` counts the events that a slow client lost, which `GET /v1/history` still has", body = String, content_type = "text/event-stream"), Invalid))]
-pub async fn stream(
+pub(crate) async fn stream(
     State(app): State<App>,
     Extension(principal): Extension<Arc<Principal>>,
     peer: Option<Extension<Peer>>,

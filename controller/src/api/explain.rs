@@ -26,7 +26,7 @@ use crate::timestamp::short;
 
 /// The explanation as text and as JSON.
 #[derive(Serialize, ToSchema)]
-pub struct ExplainResponse {
+pub(crate) struct ExplainResponse {
     text: String,
     #[schema(value_type = schemas::Explanation)]
     explanation: Explanation,
@@ -53,7 +53,9 @@ struct Asked {
 #[utoipa::path(post, path = "/v1/explain/trace", operation_id = "explain_trace", tag = "policy",
     request_body = TraceRequest,
     responses((status = 200, description = "decodes an `x-ombre-trace` value to explain which version served a request, and why", body = ExplainResponse), Invalid, TooLarge))]
-pub async fn trace(body: Result<Bytes, BytesRejection>) -> Result<Json<ExplainResponse>, ApiError> {
+pub(crate) async fn trace(
+    body: Result<Bytes, BytesRejection>,
+) -> Result<Json<ExplainResponse>, ApiError> {
     let TraceRequest { trace } = body::json(body, "a trace")?;
     let explanation =
         read_trace(&trace).map_err(|error| ApiError::bad_request(error.to_string()))?;
@@ -65,7 +67,7 @@ pub async fn trace(body: Result<Bytes, BytesRejection>) -> Result<Json<ExplainRe
 #[utoipa::path(post, path = "/v1/explain", operation_id = "explain", tag = "policy",
     request_body = ExplainRequest,
     responses((status = 200, description = "explains which version would serve a request, and why", body = ExplainResponse), Invalid, Conflict, TooLarge, Unavailable))]
-pub async fn explain(
+pub(crate) async fn explain(
     State(app): State<App>,
     Extension(principal): Extension<Arc<Principal>>,
     body: Result<Bytes, BytesRejection>,

@@ -14,7 +14,7 @@ use utoipa::ToSchema;
 /// A request to explain.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub struct ExplainRequest {
+pub(crate) struct ExplainRequest {
     /// `GET` if absent.
     #[serde(default = "get")]
     pub method: String,
@@ -44,7 +44,7 @@ pub struct ExplainRequest {
 
 /// Why a request is not valid.
 #[derive(Debug, thiserror::Error)]
-pub enum RequestError {
+pub(crate) enum RequestError {
     /// The method is not valid.
     #[error("`{0}` is not an HTTP method, such as `GET`")]
     Method(String),
@@ -79,7 +79,7 @@ pub enum RequestError {
 
 impl ExplainRequest {
     /// A request with headers of the form `name: value`.
-    pub fn new(method: &str, url: &str, headers: &[String]) -> Result<Self, RequestError> {
+    pub(crate) fn new(method: &str, url: &str, headers: &[String]) -> Result<Self, RequestError> {
         let headers = headers.iter().map(|header| {
             let (name, value) = header
                 .split_once(':')
@@ -99,7 +99,7 @@ impl ExplainRequest {
     }
 
     /// What Envoy would know of the client.
-    pub fn client(&self) -> Result<KnownClient, RequestError> {
+    pub(crate) fn client(&self) -> Result<KnownClient, RequestError> {
         let address = self.address.clone().unwrap_or_default();
         if self.address.is_some() && client_address(address.as_bytes()).is_none() {
             return Err(RequestError::Address(address));
@@ -114,7 +114,7 @@ impl ExplainRequest {
     }
 
     /// The request as the policy sees it: the `Host` header becomes the authority, as in Envoy.
-    pub fn question(&self) -> Result<Question, RequestError> {
+    pub(crate) fn question(&self) -> Result<Question, RequestError> {
         let method = Method::from_bytes(self.method.as_bytes())
             .map_err(|_| RequestError::Method(self.method.clone()))?;
         let uri: Uri = self.url.parse().map_err(|source| RequestError::Url {

@@ -1,7 +1,5 @@
 //! `GET /healthz`, `/readyz` and `/metrics`.
 
-mod compat;
-
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -19,15 +17,13 @@ use crate::envoys::EnvoyCounts;
 use crate::policies::publish::PublisherStatus;
 use crate::releases::Detail;
 use crate::store::{Freshness, Role, StoreKind};
-#[expect(deprecated, reason = "keeps the released path")]
-pub use compat::ready;
 
 const SEE_STATUS: &str = "send a token or run `ombre status` for the cause";
 
 /// `GET /healthz`: the process answers.
 #[utoipa::path(get, path = "/healthz", operation_id = "alive", tag = "health",
     responses((status = 200, description = "reports that the process is alive", body = String, content_type = "text/plain")))]
-pub async fn alive() -> &'static str {
+pub(crate) async fn alive() -> &'static str {
     "ok\n"
 }
 
@@ -35,7 +31,7 @@ pub async fn alive() -> &'static str {
 /// 200, and ask any when there is none.
 #[utoipa::path(get, path = "/healthz", operation_id = "delivers", tag = "health",
     responses((status = 200, description = "reports that this controller can deliver up-to-date documents to Envoys", body = String, content_type = "text/plain"), Unavailable))]
-pub async fn delivers(State(app): State<App>) -> Result<&'static str, ApiError> {
+pub(crate) async fn delivers(State(app): State<App>) -> Result<&'static str, ApiError> {
     match app.store.freshness() {
         Freshness::Certain => Ok("ok\n"),
         Freshness::Doubtful(_) => Err(ApiError::unavailable(
@@ -62,7 +58,7 @@ pub(super) async fn readiness(
 /// `GET /metrics`, for Prometheus.
 #[utoipa::path(get, path = "/metrics", operation_id = "metrics", tag = "health",
     responses((status = 200, description = "returns the controller's metrics in OpenMetrics format", body = String, content_type = "application/openmetrics-text")))]
-pub async fn metrics(State(app): State<App>) -> Response {
+pub(crate) async fn metrics(State(app): State<App>) -> Response {
     let (status, releases) = (app.publisher.status(), app.releases.snapshot());
     let documents = app.publisher.documents();
     let newer_since = |kind, run| documents.newer_since(kind, run);
@@ -88,7 +84,7 @@ pub async fn metrics(State(app): State<App>) -> Response {
     };
     let kind = "application/openmetrics-text; version=1.0.0; charset=utf-8";
     let health = app.health(Detail::Current, |_| true);
-    let text = deprecated::metrics::added_to(&page.text_with(&app.metrics, health));
+    let text = deprecated::metrics::added_to(&page.text(&app.metrics, health));
     ([(header::CONTENT_TYPE, kind)], text).into_response()
 }
 

@@ -20,7 +20,7 @@ const MOST_ENTRIES: u32 = 1000;
 
 /// What happened, newest first.
 #[derive(Serialize, ToSchema)]
-pub struct History {
+pub(crate) struct History {
     entries: Vec<HistoryEntry>,
 }
 
@@ -28,7 +28,7 @@ pub struct History {
 #[utoipa::path(get, path = "/v1/history", operation_id = "history", tag = "releases",
     params(HistoryQuery),
     responses((status = 200, description = "lists history entries, newest first", body = History), Invalid, NotFound, Unavailable))]
-pub async fn get(
+pub(crate) async fn get(
     State(app): State<App>,
     Extension(principal): Extension<Arc<Principal>>,
     query: Result<Query<HistoryQuery>, QueryRejection>,

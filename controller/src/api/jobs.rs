@@ -39,11 +39,10 @@ pub(super) async fn cancel(
         reason: sent.reason,
     };
     let text = app.releases.cancel(request).await.map_err(ApiError::from);
-    let mut answer = Cancellation::default();
-    answer.text = text
+    let text = text
         .inspect_err(|error| record_unstored(&app, &principal, "cancel", Some(&service), error))?;
-    answer.jobs = all(&app, &app.active()?.compiled, |name| name == service);
-    Ok(Json(answer))
+    let jobs = all(&app, &app.active()?.compiled, |name| name == service);
+    Ok(Json(Cancellation { text, jobs }))
 }
 
 /// The jobs of the services that `is_shown` accepts.

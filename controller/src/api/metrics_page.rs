@@ -31,7 +31,7 @@ use versions::VersionMetrics;
 
 /// The values that are read at each request.
 #[derive(Debug)]
-pub struct MetricsPage {
+pub(crate) struct MetricsPage {
     /// The time of the release loop.
     pub at: Moment,
     /// Whether `/readyz` answers with 200.
@@ -69,13 +69,8 @@ impl MetricsPage {
         }
     }
 
-    /// The page as Prometheus reads it: these values, and all counters of `metrics`.
-    pub fn text(self, metrics: &Metrics) -> String {
-        self.text_with(metrics, Vec::new())
-    }
-
-    /// The same with the health of these services.
-    pub(crate) fn text_with(self, metrics: &Metrics, health: Vec<ServiceHealth>) -> String {
+    /// The page as Prometheus reads it: these values, the health of these services, and all counters of `metrics`.
+    pub(crate) fn text(self, metrics: &Metrics, health: Vec<ServiceHealth>) -> String {
         let mut current = Registry::with_prefix("ombre");
         current.register_collector(Box::new(self));
         current.register_collector(Box::new(VersionMetrics(health)));

@@ -48,7 +48,7 @@ pub(super) fn head() -> OpenApi {
 /// `GET /v1/openapi.json`.
 #[utoipa::path(get, path = "/v1/openapi.json", operation_id = "openapi", tag = "health",
     responses((status = 200, description = "returns the OpenAPI 3.1 description of this API", body = Object)))]
-pub async fn document(Extension(document): Extension<Arc<OpenApi>>) -> Json<OpenApi> {
+pub(crate) async fn document(Extension(document): Extension<Arc<OpenApi>>) -> Json<OpenApi> {
     Json(OpenApi::clone(&document))
 }
 

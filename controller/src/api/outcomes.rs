@@ -27,7 +27,7 @@ static REFUSED: LogLimit = LogLimit::new();
 #[utoipa::path(post, path = "/v1/delivery/outcomes", operation_id = "report_outcomes", tag = "delivery",
     request_body(content = inline(schemas::Document), content_type = "application/vnd.ombre.outcomes"),
     responses((status = 204, description = "accepts a filter's report of request outcomes, and renews the leases on its shares"), (status = 202, description = "accepts it while no controller can roll a build back"), Invalid, Forbidden))]
-pub async fn post(
+pub(crate) async fn post(
     State(app): State<App>,
     peer: Option<Extension<Peer>>,
     Extension(principal): Extension<Arc<Principal>>,

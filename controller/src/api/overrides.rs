@@ -8,7 +8,7 @@ use axum::extract::State;
 use axum::extract::rejection::BytesRejection;
 use axum::http::StatusCode;
 use axum::{Extension, Json};
-pub use ombre_api::messages::OverridesResponse;
+pub(crate) use ombre_api::messages::OverridesResponse;
 use ombre_language::decisions::{self, OverridesPatch, RouteOverride, ServicePatch, TimedOverride};
 use ombre_language::similar::did_you_mean;
 use serde::Deserialize;
@@ -31,7 +31,7 @@ use crate::store::OverrideEntry;
 /// A change of overrides.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub struct OverridesRequest {
+pub(crate) struct OverridesRequest {
     /// The person who decides, when that is another one than the principal.
     actor: Option<String>,
     /// The reason.
@@ -57,7 +57,7 @@ pub struct OverridesRequest {
 /// `GET /v1/overrides`.
 #[utoipa::path(get, path = "/v1/overrides", operation_id = "overrides", tag = "policy",
     responses((status = 200, description = "lists all overrides", body = OverridesResponse), Conflict))]
-pub async fn get(
+pub(crate) async fn get(
     State(app): State<App>,
     Extension(principal): Extension<Arc<Principal>>,
 ) -> Result<Json<OverridesResponse>, ApiError> {
@@ -79,7 +79,7 @@ pub async fn get(
 #[utoipa::path(patch, path = "/v1/overrides", operation_id = "patch_overrides", tag = "policy",
     request_body = OverridesRequest,
     responses((status = 200, description = "stores and applies a change to the overrides", body = OverridesResponse), Invalid, NotFound, Conflict, TooLarge, Unavailable))]
-pub async fn patch(
+pub(crate) async fn patch(
     State(app): State<App>,
     Extension(principal): Extension<Arc<Principal>>,
     body: Result<Bytes, BytesRejection>,

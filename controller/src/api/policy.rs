@@ -15,7 +15,7 @@ use crate::timestamp;
 
 /// The files of the active policy. Files that they refer to are left out: one may contain a token.
 #[derive(Serialize, ToSchema)]
-pub struct PolicyText {
+pub(crate) struct PolicyText {
     #[schema(value_type = u64)]
     revision: Revision,
     loaded_at: String,
@@ -32,7 +32,7 @@ struct File {
 /// `GET /v1/policy`.
 #[utoipa::path(get, path = "/v1/policy", operation_id = "policy", tag = "policy",
     responses((status = 200, description = "returns the files of the active policy", body = PolicyText), Conflict))]
-pub async fn get(State(app): State<App>) -> Result<Json<PolicyText>, ApiError> {
+pub(crate) async fn get(State(app): State<App>) -> Result<Json<PolicyText>, ApiError> {
     let active = app.active()?;
     let (revision, loaded_at) = (active.revision, timestamp::text(active.loaded_at));
     // Reading a large policy takes a second.

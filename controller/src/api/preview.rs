@@ -27,7 +27,7 @@ static ONE_AT_A_TIME: Semaphore = Semaphore::const_new(1);
 /// Policy files to compare with those in force.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub struct PreviewRequest {
+pub(crate) struct PreviewRequest {
     /// The files. Each stands for the one in force that has its services, or else its name. The others stay.
     pub files: Vec<GivenFile>,
 }
@@ -59,7 +59,7 @@ pub struct GivenInclude {
 
 /// What would change, as text and as JSON.
 #[derive(Serialize, ToSchema)]
-pub struct PreviewResponse {
+pub(crate) struct PreviewResponse {
     text: String,
     preview: Preview,
 }
@@ -68,7 +68,7 @@ pub struct PreviewResponse {
 #[utoipa::path(post, path = "/v1/policy/preview", operation_id = "preview", tag = "policy",
     request_body = PreviewRequest,
     responses((status = 200, description = "returns what the given policy files would change, without applying them", body = PreviewResponse), Invalid, Conflict, TooLarge, Unavailable))]
-pub async fn post(
+pub(crate) async fn post(
     State(app): State<App>,
     Extension(principal): Extension<Arc<Principal>>,
     body: Result<Bytes, BytesRejection>,

@@ -6,7 +6,7 @@ use axum::body::Bytes;
 use axum::extract::State;
 use axum::extract::rejection::BytesRejection;
 use axum::{Extension, Json};
-pub use ombre_api::messages::{RecoverRequest, RecoverResponse};
+pub(crate) use ombre_api::messages::{RecoverRequest, RecoverResponse};
 use ombre_plan::document::Revision;
 use serde_json::json;
 use tokio::task::spawn_blocking;
@@ -22,7 +22,7 @@ use crate::policies::publish::RecoverError;
 #[utoipa::path(post, path = "/v1/recover", operation_id = "recover", tag = "delivery",
     request_body = RecoverRequest,
     responses((status = 200, description = "republishes the policy and the decisions above the given revision, to recover Envoys that are ahead", body = RecoverResponse), Invalid, Conflict, TooLarge, Unavailable))]
-pub async fn post(
+pub(crate) async fn post(
     State(app): State<App>,
     Extension(principal): Extension<Arc<Principal>>,
     body: Result<Bytes, BytesRejection>,

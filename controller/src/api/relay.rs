@@ -51,7 +51,7 @@ async fn ask(app: &App, request: Request) -> Result<Response, ApiError> {
 }
 
 /// Answers what others ask while this controller leads, until `stop` becomes true.
-pub async fn answer_others(app: App, mut stop: watch::Receiver<bool>) {
+pub(crate) async fn answer_others(app: App, mut stop: watch::Receiver<bool>) {
     if app.store.role() == Role::Standalone {
         return;
     }

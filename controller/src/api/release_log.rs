@@ -53,8 +53,9 @@ pub(super) async fn get(
     let read = QUERIES.run(&app, move |store| {
         store.read(|store| release_log::list(store, &selection))
     });
-    let mut records = ReleaseRecords::default();
-    records.releases = read.await?;
+    let mut records = ReleaseRecords {
+        releases: read.await?,
+    };
     if let Ok(active) = app.active() {
         release_log::end_removed(&mut records.releases, &active.compiled.policy);
     }

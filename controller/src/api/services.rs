@@ -27,7 +27,7 @@ const START: Duration = Duration::from_secs(3);
 
 /// One release in full.
 #[derive(Serialize, ToSchema)]
-pub struct ServiceDetail {
+pub(crate) struct ServiceDetail {
     #[serde(flatten)]
     release: ServiceView,
     /// Both latencies, failures by kind and by route, and the users who are set aside.
@@ -47,14 +47,14 @@ pub struct ServiceDetail {
 
 /// The breakers of all clusters that serve a version.
 #[derive(Serialize, ToSchema)]
-pub struct ClusterList {
+pub(crate) struct ClusterList {
     clusters: Vec<BreakerView>,
 }
 
 /// `GET /v1/services`.
 #[utoipa::path(get, path = "/v1/services", operation_id = "services", tag = "releases",
     responses((status = 200, description = "lists the releases of the principal's services, and all breakers if the principal has access to all services", body = ReleaseSnapshot)))]
-pub async fn list(
+pub(crate) async fn list(
     State(app): State<App>,
     Extension(principal): Extension<Arc<Principal>>,
 ) -> Json<ReleaseSnapshot> {
@@ -77,7 +77,7 @@ pub async fn list(
 /// `GET /v1/clusters`.
 #[utoipa::path(get, path = "/v1/clusters", operation_id = "clusters", tag = "releases",
     responses((status = 200, description = "lists the breakers of all clusters", body = ClusterList)))]
-pub async fn clusters(State(app): State<App>) -> Json<ClusterList> {
+pub(crate) async fn clusters(State(app): State<App>) -> Json<ClusterList> {
     let clusters = app.releases.snapshot().clusters.clone();
     Json(ClusterList { clusters })
 }
@@ -86,7 +86,7 @@ pub async fn clusters(State(app): State<App>) -> Json<ClusterList> {
 #[utoipa::path(get, path = "/v1/services/{service}", operation_id = "service", tag = "releases",
     params(("service" = String, Path, description = "the service")),
     responses((status = 200, description = "returns the release of one service in detail", body = ServiceDetail), NotFound, Unavailable))]
-pub async fn one(
+pub(crate) async fn one(
     State(app): State<App>,
     Extension(principal): Extension<Arc<Principal>>,
     Path(name): Path<String>,
@@ -128,15 +128,15 @@ pub async fn one(
 fn stages(app: &App, active: &ActivePolicy, name: &str) -> Option<Stages> {
     let policy = &active.compiled.policy;
     let (shares, has_watch) = policy.stages_of(name)?;
-    let mut stages = Stages::default();
-    stages.shares = shares.iter().map(|it| it.as_percent()).collect();
-    stages.has_watch = has_watch;
-    stages.has_home = policy.has_home(name);
     let slots = active.compiled.slots.builds.get(name);
-    stages.is_returning = slots.is_some_and(Slots::is_return);
-    stages.is_rolling = slots.is_some_and(Slots::is_rolling);
-    stages.left_ms = app.releases.time_left.read().get(name).map(|it| it.get());
-    Some(stages)
+    Some(Stages {
+        shares: shares.iter().map(|it| it.as_percent()).collect(),
+        has_watch,
+        has_home: policy.has_home(name),
+        is_returning: slots.is_some_and(Slots::is_return),
+        is_rolling: slots.is_some_and(Slots::is_rolling),
+        left_ms: app.releases.time_left.read().get(name).map(|it| it.get()),
+    })
 }
 
 /// The release of this service, and how many Envoys run it.

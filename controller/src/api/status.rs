@@ -29,7 +29,7 @@ use crate::version;
 
 /// The controller as a whole.
 #[derive(Serialize, ToSchema)]
-pub struct Status {
+pub(crate) struct Status {
     version: &'static str,
     /// The abbreviated commit that the controller was built from. `null` if the build did not know it.
     commit: Option<&'static str>,
@@ -83,14 +83,14 @@ struct RefusedFile {
 
 /// All known Envoys.
 #[derive(Serialize, ToSchema)]
-pub struct EnvoyList {
+pub(crate) struct EnvoyList {
     envoys: Vec<EnvoyView>,
 }
 
 /// `GET /v1/status`.
 #[utoipa::path(get, path = "/v1/status", operation_id = "status", tag = "status",
     responses((status = 200, description = "returns the status of the active policy and the last error", body = Status)))]
-pub async fn status(
+pub(crate) async fn status(
     State(app): State<App>,
     Extension(principal): Extension<Arc<Principal>>,
 ) -> Json<Status> {
@@ -147,7 +147,7 @@ pub async fn status(
 /// `GET /v1/envoys`.
 #[utoipa::path(get, path = "/v1/envoys", operation_id = "envoys", tag = "status",
     responses((status = 200, description = "lists the Envoys and what each one runs", body = EnvoyList)))]
-pub async fn envoys(
+pub(crate) async fn envoys(
     State(app): State<App>,
     Extension(principal): Extension<Arc<Principal>>,
 ) -> Json<EnvoyList> {

@@ -24,7 +24,7 @@ const MOST_CHANGES: usize = 1000;
 
 /// What became of a batch.
 #[derive(Serialize, ToSchema)]
-pub struct BatchResult {
+pub(crate) struct BatchResult {
     /// Changes that were newer than the known ones of their keys.
     news: u64,
     /// All changes of the batch.
@@ -40,7 +40,7 @@ pub struct BatchResult {
     params(("service" = String, Path, description = "the service")),
     request_body = Vec<Change>,
     responses((status = 200, description = "appends a batch of changes to the service's sync log, and responds once all are on disk", body = BatchResult), Invalid, NotFound, TooLarge, Unavailable, Full))]
-pub async fn post(
+pub(crate) async fn post(
     State(app): State<App>,
     Extension(principal): Extension<Arc<Principal>>,
     Path(name): Path<String>,
@@ -107,7 +107,7 @@ pub async fn post(
 #[utoipa::path(get, path = "/v1/services/{service}/sync-log", operation_id = "sync_log", tag = "sync log",
     params(("service" = String, Path, description = "the service")),
     responses((status = 200, description = "returns the number of pending changes in the service's sync log", body = Backlog), NotFound, Unavailable))]
-pub async fn get(
+pub(crate) async fn get(
     State(app): State<App>,
     Extension(principal): Extension<Arc<Principal>>,
     Path(name): Path<String>,

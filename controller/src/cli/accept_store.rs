@@ -14,7 +14,7 @@ use crate::store::{Owner, Store, StoredRelease};
 
 /// `ombre accept-store`.
 #[derive(Clone, Debug, clap::Args)]
-pub struct AcceptStoreArgs {
+pub(crate) struct AcceptStoreArgs {
     /// The database.
     #[command(flatten)]
     pub server: ServerArgs,
@@ -34,7 +34,7 @@ pub struct AcceptStoreArgs {
 }
 
 /// Lets the controllers go on.
-pub fn run(args: &AcceptStoreArgs, output: OutputFormat) -> anyhow::Result<()> {
+pub(crate) fn run(args: &AcceptStoreArgs, output: OutputFormat) -> anyhow::Result<()> {
     let server = args.server.server(&args.trust.clients()?)?;
     let server = server.context("--store is required")?;
     let Some(releases) = Store::behind(&server)? else {

@@ -5,7 +5,7 @@ use std::fs;
 
 /// The options that the history needs.
 #[derive(Clone, Debug, clap::Args)]
-pub struct ActorArgs {
+pub(crate) struct ActorArgs {
     /// The reason to record in the history.
     #[arg(long, value_name = "WHY")]
     pub reason: String,

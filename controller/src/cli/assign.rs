@@ -16,16 +16,16 @@ use reqwest::Url;
 use serde_json::{Value, json};
 
 use super::controller_client::{ControllerArgs, ControllerClient, TrustArgs};
-use super::credentials::CredentialArgs;
 use super::fallbacks::Fallbacks;
 use super::output::OutputFormat;
 use super::values::address;
+use crate::client::credentials::CredentialArgs;
 use crate::policies::compiled::Compiled;
 use crate::store::{Store, StoreError, Stored};
 
 /// `ombre assign`.
 #[derive(Clone, Debug, clap::Args)]
-pub struct AssignArgs {
+pub(crate) struct AssignArgs {
     /// The other addresses of `--controller`.
     #[command(flatten)]
     pub fallbacks: Fallbacks,
@@ -57,7 +57,7 @@ pub struct AssignArgs {
 
 /// Reads one identifier per line from standard input, and prints `id<TAB>experiment<TAB>slot<TAB>group` for each of its
 /// groups.
-pub fn run(args: &AssignArgs, output: OutputFormat) -> anyhow::Result<()> {
+pub(crate) fn run(args: &AssignArgs, output: OutputFormat) -> anyhow::Result<()> {
     let plan = plan(args, output)?;
     let names: Vec<&str> = plan.services().iter().map(|it| it.name.as_str()).collect();
     let mut services = plan.services().iter();

@@ -17,7 +17,7 @@ const PAGE: usize = 1000;
 
 /// `ombre audit`.
 #[derive(Clone, Debug, clap::Args)]
-pub struct AuditArgs {
+pub(crate) struct AuditArgs {
     /// The controller.
     #[command(flatten)]
     pub at: ControllerArgs,
@@ -34,7 +34,7 @@ pub struct AuditArgs {
 }
 
 /// Prints the whole audit log since a time, newest first.
-pub fn run(args: &AuditArgs, output: OutputFormat) -> anyhow::Result<()> {
+pub(crate) fn run(args: &AuditArgs, output: OutputFormat) -> anyhow::Result<()> {
     let client = ControllerClient::new(&args.at)?;
     let since = args.since.unix_millis();
     let mut query = format!("/v1/audit?limit={PAGE}&since={since}");

@@ -16,7 +16,7 @@ use crate::store::{PostgresServer, Restore, RestoreTarget, Store, StoreKind, Sto
 
 /// `ombre backup`.
 #[derive(Clone, Debug, clap::Args)]
-pub struct BackupArgs {
+pub(crate) struct BackupArgs {
     /// The state directory.
     #[command(flatten)]
     pub state: StateDirArgs,
@@ -32,7 +32,7 @@ pub struct BackupArgs {
 
 /// `ombre restore`.
 #[derive(Clone, Debug, clap::Args)]
-pub struct RestoreArgs {
+pub(crate) struct RestoreArgs {
     /// The state directory.
     #[command(flatten)]
     pub state: StateDirArgs,
@@ -53,7 +53,7 @@ pub struct RestoreArgs {
 }
 
 /// Writes the backup.
-pub fn backup(args: &BackupArgs, output: OutputFormat) -> anyhow::Result<()> {
+pub(crate) fn backup(args: &BackupArgs, output: OutputFormat) -> anyhow::Result<()> {
     let server = args.server.server(&args.trust.clients()?)?;
     let from = target(server.as_ref(), &args.state.state_dir);
     let file = args.file.display().to_string();
@@ -67,7 +67,7 @@ pub fn backup(args: &BackupArgs, output: OutputFormat) -> anyhow::Result<()> {
 }
 
 /// Restores the backup. Releases come first, and do not depend on the store of experiments.
-pub fn restore(args: &RestoreArgs, output: OutputFormat) -> anyhow::Result<()> {
+pub(crate) fn restore(args: &RestoreArgs, output: OutputFormat) -> anyhow::Result<()> {
     let server = args.server.server(&args.trust.clients()?)?;
     let target = target(server.as_ref(), &args.state.state_dir);
     let restore = Restore::prepare_all(target, &args.file)?;

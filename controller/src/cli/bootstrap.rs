@@ -4,7 +4,7 @@
 mod args;
 
 use anyhow::{Context, ensure};
-pub use ombre_envoy::bootstrap::ControllerAddress;
+pub(crate) use ombre_envoy::bootstrap::ControllerAddress;
 use ombre_envoy::bootstrap::{self, Bootstrap, Tls};
 use ombre_plan::filter_kind::FilterKind;
 use ombre_xds::node::FILTER_KEY;
@@ -12,10 +12,10 @@ use ombre_xds::node::FILTER_KEY;
 use super::output::OutputFormat;
 use crate::evidence::pushed_filter;
 use crate::files::read_token;
-pub use args::BootstrapArgs;
+pub(crate) use args::BootstrapArgs;
 
 /// Prints the bootstrap. Envoy reads it as YAML and as JSON.
-pub fn run(args: &BootstrapArgs, output: OutputFormat) -> anyhow::Result<()> {
+pub(crate) fn run(args: &BootstrapArgs, output: OutputFormat) -> anyhow::Result<()> {
     let is_local = matches!(args.controller, ControllerAddress::Socket(_));
     ensure!(
         !is_local || (args.ca.is_none() && args.token_file.is_none()),

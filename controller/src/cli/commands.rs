@@ -32,7 +32,7 @@ type Outcome = Whole<CommandOutcome>;
 
 /// A command to a release.
 #[derive(Clone, Debug, clap::Args)]
-pub struct CommandArgs {
+pub(crate) struct CommandArgs {
     /// The controller.
     #[command(flatten)]
     pub at: ControllerArgs,
@@ -61,7 +61,7 @@ pub struct CommandArgs {
 
 /// `ombre approve`.
 #[derive(Clone, Debug, clap::Args)]
-pub struct ApproveArgs {
+pub(crate) struct ApproveArgs {
     /// The command.
     #[command(flatten)]
     pub command: CommandArgs,
@@ -72,7 +72,7 @@ pub struct ApproveArgs {
 
 /// `ombre promote`.
 #[derive(Clone, Debug, clap::Args)]
-pub struct PromoteArgs {
+pub(crate) struct PromoteArgs {
     /// The command.
     #[command(flatten)]
     pub command: CommandArgs,
@@ -92,7 +92,7 @@ pub struct PromoteArgs {
 
 /// `ombre pause`.
 #[derive(Clone, Debug, clap::Args)]
-pub struct PauseArgs {
+pub(crate) struct PauseArgs {
     /// The command.
     #[command(flatten)]
     pub command: CommandArgs,
@@ -112,7 +112,7 @@ pub struct PauseArgs {
 
 /// `ombre rollback`.
 #[derive(Clone, Debug, clap::Args)]
-pub struct RollbackArgs {
+pub(crate) struct RollbackArgs {
     /// The command.
     #[command(flatten)]
     pub command: CommandArgs,
@@ -124,7 +124,7 @@ pub struct RollbackArgs {
 
 /// `ombre set-weight`.
 #[derive(Clone, Debug, clap::Args)]
-pub struct SetWeightArgs {
+pub(crate) struct SetWeightArgs {
     /// The command.
     #[command(flatten)]
     pub command: CommandArgs,
@@ -137,7 +137,7 @@ pub struct SetWeightArgs {
 }
 
 /// `ombre promote`. Of two persons who promote the same step at the same time, one is refused.
-pub fn promote(args: &PromoteArgs, output: OutputFormat) -> anyhow::Result<Ended> {
+pub(crate) fn promote(args: &PromoteArgs, output: OutputFormat) -> anyhow::Result<Ended> {
     let PromoteArgs { command, .. } = args;
     if !args.wait {
         return run(command, Command::Promote, output);
@@ -150,7 +150,7 @@ pub fn promote(args: &PromoteArgs, output: OutputFormat) -> anyhow::Result<Ended
 }
 
 /// `ombre approve`.
-pub fn approve(args: &ApproveArgs, output: OutputFormat) -> anyhow::Result<Ended> {
+pub(crate) fn approve(args: &ApproveArgs, output: OutputFormat) -> anyhow::Result<Ended> {
     let command = CommandArgs {
         gate: args.gate.clone(),
         ..args.command.clone()
@@ -159,7 +159,7 @@ pub fn approve(args: &ApproveArgs, output: OutputFormat) -> anyhow::Result<Ended
 }
 
 /// `ombre set-weight`.
-pub fn set_weight(args: &SetWeightArgs, output: OutputFormat) -> anyhow::Result<Ended> {
+pub(crate) fn set_weight(args: &SetWeightArgs, output: OutputFormat) -> anyhow::Result<Ended> {
     let command = CommandArgs {
         overrules_failure: args.force,
         ..args.command.clone()
@@ -168,7 +168,7 @@ pub fn set_weight(args: &SetWeightArgs, output: OutputFormat) -> anyhow::Result<
 }
 
 /// `ombre pause`.
-pub fn pause(args: &PauseArgs, output: OutputFormat) -> anyhow::Result<Ended> {
+pub(crate) fn pause(args: &PauseArgs, output: OutputFormat) -> anyhow::Result<Ended> {
     let command = match args.unguarded {
         true => Command::Unguard(args.span),
         false => Command::Pause,
@@ -177,7 +177,7 @@ pub fn pause(args: &PauseArgs, output: OutputFormat) -> anyhow::Result<Ended> {
 }
 
 /// `ombre rollback`.
-pub fn rollback(args: &RollbackArgs, output: OutputFormat) -> anyhow::Result<Ended> {
+pub(crate) fn rollback(args: &RollbackArgs, output: OutputFormat) -> anyhow::Result<Ended> {
     let CommandArgs {
         at, service, by, ..
     } = &args.command;
@@ -202,7 +202,11 @@ fn has_previous_build(args: &CommandArgs) -> bool {
 }
 
 /// Sends the command to each service that is meant, waits once for the Envoys, and prints what it did.
-pub fn run(args: &CommandArgs, command: Command, output: OutputFormat) -> anyhow::Result<Ended> {
+pub(crate) fn run(
+    args: &CommandArgs,
+    command: Command,
+    output: OutputFormat,
+) -> anyhow::Result<Ended> {
     let client = ControllerClient::new(&args.at)?;
     if !args.service.contains('*') {
         let mut release = carry_out(&client, args, &args.service, command, output)?;

@@ -11,20 +11,20 @@ use super::output::OutputFormat;
 
 /// `ombre completions`.
 #[derive(Clone, Debug, clap::Args)]
-pub struct CompletionsArgs {
+pub(crate) struct CompletionsArgs {
     /// The shell to generate completions for.
     pub shell: Shell,
 }
 
 /// `ombre man`.
 #[derive(Clone, Debug, clap::Args)]
-pub struct ManArgs {
+pub(crate) struct ManArgs {
     /// The directory to write one page per command to, such as `/usr/local/share/man/man1`.
     pub directory: PathBuf,
 }
 
 /// Prints the script for a shell.
-pub fn run(args: &CompletionsArgs, output: OutputFormat) -> anyhow::Result<()> {
+pub(crate) fn run(args: &CompletionsArgs, output: OutputFormat) -> anyhow::Result<()> {
     let mut script = Vec::new();
     clap_complete::generate(args.shell, &mut super::command(), "ombre", &mut script);
     let script = String::from_utf8(script)?;
@@ -32,7 +32,7 @@ pub fn run(args: &CompletionsArgs, output: OutputFormat) -> anyhow::Result<()> {
 }
 
 /// Writes the manual pages.
-pub fn man(args: &ManArgs, output: OutputFormat) -> anyhow::Result<()> {
+pub(crate) fn man(args: &ManArgs, output: OutputFormat) -> anyhow::Result<()> {
     let directory = &args.directory;
     let written = fs::create_dir_all(directory)
         .and_then(|()| clap_mangen::generate_to(super::command(), directory));

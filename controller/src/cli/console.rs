@@ -7,7 +7,7 @@ use super::controller_client::{ControllerArgs, ControllerClient, typed};
 use super::output::OutputFormat;
 
 /// Prints the link.
-pub fn run(args: &ControllerArgs, output: OutputFormat) -> anyhow::Result<()> {
+pub(crate) fn run(args: &ControllerArgs, output: OutputFormat) -> anyhow::Result<()> {
     let client = ControllerClient::new(args)?;
     let link: SignInLink = typed(client.post("/v1/session/link", &json!({})))?;
     let url = client

@@ -10,7 +10,7 @@ use reqwest::Url;
 use super::fallbacks::Fallbacks;
 use super::values::address;
 use crate::client::credentials::{Credential, CredentialArgs};
-pub use crate::client::{ControllerClient, Refused};
+pub(crate) use crate::client::{ControllerClient, Refused};
 pub(super) use crate::client::{is_not_found, runtime, service_name, service_path, typed};
 use crate::http_clients::address::is_loopback;
 use crate::http_clients::{Clients, ClientsError};
@@ -20,7 +20,7 @@ pub(super) const CONTROLLER: &str = "http://127.0.0.1:8600";
 
 /// Trusted certificate authorities.
 #[derive(Clone, Debug, Default, clap::Args)]
-pub struct TrustArgs {
+pub(crate) struct TrustArgs {
     /// A PEM file of CA certificates to trust for HTTPS, in addition to the system's.
     #[arg(long, value_name = "FILE", env = "OMBRE_CA_FILE")]
     pub ca_file: Option<PathBuf>,
@@ -28,7 +28,7 @@ pub struct TrustArgs {
 
 /// The controller to ask.
 #[derive(Clone, Debug, clap::Args)]
-pub struct ControllerArgs {
+pub(crate) struct ControllerArgs {
     /// The other addresses of `--controller`.
     #[command(flatten)]
     pub fallbacks: Fallbacks,
@@ -63,7 +63,7 @@ impl TrustArgs {
 
 impl ControllerClient {
     /// A client with the credential that is found for this controller.
-    pub fn new(args: &ControllerArgs) -> anyhow::Result<Self> {
+    pub(crate) fn new(args: &ControllerArgs) -> anyhow::Result<Self> {
         let fallbacks = args.fallbacks.0.as_slice();
         let controllers = [slice::from_ref(&args.controller), fallbacks].concat();
         let has_user = |url: &Url| !url.username().is_empty() || url.password().is_some();

@@ -28,7 +28,7 @@ const NO_ENVOY: &str = "no Envoy is connected to the controller";
 
 /// `ombre doctor`.
 #[derive(Clone, Debug, clap::Args)]
-pub struct DoctorArgs {
+pub(crate) struct DoctorArgs {
     /// The controller.
     #[command(flatten)]
     pub at: ControllerArgs,
@@ -58,7 +58,7 @@ struct Checkup {
 }
 
 /// Checks everything that answers.
-pub fn run(args: &DoctorArgs, output: OutputFormat) -> anyhow::Result<Ended> {
+pub(crate) fn run(args: &DoctorArgs, output: OutputFormat) -> anyhow::Result<Ended> {
     let mut checkup = Checkup::default();
     let (known, apis, connected) = controller(args, &mut checkup);
     if args.envoy_admins.is_empty() {

@@ -13,7 +13,7 @@ static FILTER: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/ombre.wasm"));
 
 /// `ombre filter`.
 #[derive(Clone, Debug, clap::Args)]
-pub struct FilterArgs {
+pub(crate) struct FilterArgs {
     /// The file to write. An existing file is replaced atomically, so Envoy never reads a partial filter.
     #[arg(default_value = "ombre.wasm")]
     pub file: PathBuf,
@@ -21,14 +21,14 @@ pub struct FilterArgs {
 
 /// `ombre example`.
 #[derive(Clone, Debug, clap::Args)]
-pub struct ExampleArgs {
+pub(crate) struct ExampleArgs {
     /// The example to print.
     pub name: Example,
 }
 
 /// The examples.
 #[derive(Clone, Copy, Debug, clap::ValueEnum)]
-pub enum Example {
+pub(crate) enum Example {
     /// An Envoy configuration without ombre, for trying `ombre init`.
     Plain,
     /// An Envoy configuration with one filter entry and a cluster specifier.
@@ -53,14 +53,14 @@ pub(super) fn filter() -> anyhow::Result<&'static [u8]> {
 }
 
 /// Writes the filter.
-pub fn write_filter(args: &FilterArgs, output: OutputFormat) -> anyhow::Result<()> {
+pub(crate) fn write_filter(args: &FilterArgs, output: OutputFormat) -> anyhow::Result<()> {
     let name = args.file.display().to_string();
     replace(&args.file, filter()?).with_context(|| format!("cannot write `{name}`"))?;
     output.print(&json!({ "filter": name }), format!("wrote `{name}`"))
 }
 
 /// Prints an example.
-pub fn print_example(args: &ExampleArgs, output: OutputFormat) -> anyhow::Result<()> {
+pub(crate) fn print_example(args: &ExampleArgs, output: OutputFormat) -> anyhow::Result<()> {
     let text = match args.name {
         Example::Plain => include_str!("../../../envoy/plain.yaml"),
         Example::Minimal => include_str!("../../../envoy/minimal.yaml"),

@@ -10,7 +10,7 @@ use crate::clock::wall;
 
 /// `ombre envoys`.
 #[derive(Clone, Debug, clap::Args)]
-pub struct EnvoysArgs {
+pub(crate) struct EnvoysArgs {
     /// The controller.
     #[command(flatten)]
     pub at: ControllerArgs,
@@ -20,7 +20,7 @@ pub struct EnvoysArgs {
 }
 
 /// Prints all Envoys.
-pub fn run(args: &EnvoysArgs, output: OutputFormat) -> anyhow::Result<()> {
+pub(crate) fn run(args: &EnvoysArgs, output: OutputFormat) -> anyhow::Result<()> {
     let client = ControllerClient::new(&args.at)?;
     let answer = client.envoys()?;
     let verbose = args.verbose || output == OutputFormat::Wide;

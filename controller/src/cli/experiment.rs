@@ -16,11 +16,11 @@ use super::controller_client::{ControllerArgs, ControllerClient, service_path, t
 use super::output::OutputFormat;
 use super::propagation::Followers;
 use crate::experiments::csv;
-pub use import::ImportArgs;
+pub(crate) use import::ImportArgs;
 
 /// `ombre experiment`.
 #[derive(Clone, Debug, clap::Args)]
-pub struct ExperimentArgs {
+pub(crate) struct ExperimentArgs {
     /// What to do.
     #[command(subcommand)]
     pub subcommand: ExperimentSubcommand,
@@ -28,7 +28,7 @@ pub struct ExperimentArgs {
 
 /// The subcommands of `ombre experiment`.
 #[derive(Clone, Debug, clap::Subcommand)]
-pub enum ExperimentSubcommand {
+pub(crate) enum ExperimentSubcommand {
     /// List all experiments and their winning groups.
     List(ControllerArgs),
     /// Show the winner, each group's result for each goal, and group health.
@@ -45,7 +45,7 @@ pub enum ExperimentSubcommand {
 
 /// One experiment of a controller.
 #[derive(Clone, Debug, clap::Args)]
-pub struct ExperimentName {
+pub(crate) struct ExperimentName {
     /// The controller.
     #[command(flatten)]
     pub at: ControllerArgs,
@@ -57,7 +57,7 @@ pub struct ExperimentName {
 
 /// `ombre experiment results`.
 #[derive(Clone, Debug, clap::Args)]
-pub struct ResultsArgs {
+pub(crate) struct ResultsArgs {
     /// The experiment.
     #[command(flatten)]
     pub of: ExperimentName,
@@ -71,7 +71,7 @@ pub struct ResultsArgs {
 
 /// `ombre experiment stop` and `ship`.
 #[derive(Clone, Debug, clap::Args)]
-pub struct GroupArgs {
+pub(crate) struct GroupArgs {
     /// The experiment.
     #[command(flatten)]
     pub of: ExperimentName,
@@ -87,7 +87,7 @@ pub struct GroupArgs {
 
 /// `ombre experiment resume`.
 #[derive(Clone, Debug, clap::Args)]
-pub struct ResumeArgs {
+pub(crate) struct ResumeArgs {
     /// The experiment.
     #[command(flatten)]
     pub of: ExperimentName,
@@ -97,7 +97,7 @@ pub struct ResumeArgs {
 }
 
 /// Runs the subcommand.
-pub fn run(args: &ExperimentArgs, output: OutputFormat) -> anyhow::Result<()> {
+pub(crate) fn run(args: &ExperimentArgs, output: OutputFormat) -> anyhow::Result<()> {
     let (of, command, group, by) = match &args.subcommand {
         ExperimentSubcommand::List(at) => {
             let list: Whole<ExperimentList> =

@@ -16,17 +16,17 @@ use reqwest::Url;
 use serde_json::{Map, Value};
 
 use super::controller_client::{CONTROLLER, ControllerArgs, ControllerClient, TrustArgs, typed};
-use super::credentials::CredentialArgs;
 use super::fallbacks::Fallbacks;
 use super::output::OutputFormat;
 use super::values::{address, since};
 use crate::api::explain_request::ExplainRequest;
+use crate::client::credentials::CredentialArgs;
 use crate::policies::compiled::Compiled;
 use crate::store::Store;
 
 /// `ombre explain`.
 #[derive(Clone, Debug, clap::Args)]
-pub struct ExplainArgs {
+pub(crate) struct ExplainArgs {
     /// The other addresses of `--controller`.
     #[command(flatten)]
     pub fallbacks: Fallbacks,
@@ -78,7 +78,7 @@ pub struct ExplainArgs {
 }
 
 /// Prints the explanation of one request.
-pub fn run(args: &ExplainArgs, output: OutputFormat) -> anyhow::Result<()> {
+pub(crate) fn run(args: &ExplainArgs, output: OutputFormat) -> anyhow::Result<()> {
     if let Some(trace) = &args.trace {
         let explanation = read_trace(trace)?;
         return output.print(&explanation, &explanation);

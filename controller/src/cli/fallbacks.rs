@@ -6,7 +6,7 @@ use reqwest::Url;
 /// The controllers to try when the first does not answer. Flatten it before the field `controller`, which takes the first
 /// address and removes the others.
 #[derive(Clone, Debug, Default)]
-pub struct Fallbacks(pub Vec<Url>);
+pub(crate) struct Fallbacks(pub Vec<Url>);
 
 impl FromArgMatches for Fallbacks {
     fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {

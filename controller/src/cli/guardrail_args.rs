@@ -10,7 +10,7 @@ use crate::http_clients::Clients;
 
 /// The store of guardrails.
 #[derive(Clone, Debug, Default, clap::Args)]
-pub struct GuardrailArgs {
+pub(crate) struct GuardrailArgs {
     /// Query guardrail values from this Prometheus-compatible API, such as `http://127.0.0.1:9090`.
     #[arg(
         long,
@@ -50,7 +50,7 @@ pub struct GuardrailArgs {
 
 impl GuardrailArgs {
     /// The store, if there is one.
-    pub fn store(&self, clients: &Clients) -> reqwest::Result<Option<GuardrailStore>> {
+    pub(crate) fn store(&self, clients: &Clients) -> reqwest::Result<Option<GuardrailStore>> {
         let files = StoreFiles {
             token: self.guardrail_token_file.clone(),
             password: self.guardrail_password_file.clone(),

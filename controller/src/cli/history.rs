@@ -22,7 +22,7 @@ const USUAL: usize = 30;
 
 /// `ombre history`.
 #[derive(Clone, Debug, clap::Args)]
-pub struct HistoryArgs {
+pub(crate) struct HistoryArgs {
     /// The controller.
     #[command(flatten)]
     pub at: ControllerArgs,
@@ -48,7 +48,7 @@ pub(super) struct Entries<'c> {
 }
 
 /// Prints the history.
-pub fn run(args: &HistoryArgs, output: OutputFormat) -> anyhow::Result<()> {
+pub(crate) fn run(args: &HistoryArgs, output: OutputFormat) -> anyhow::Result<()> {
     let client = ControllerClient::new(&args.at)?;
     let limit = match (args.limit, args.since) {
         (Some(limit), _) => limit,

@@ -13,48 +13,26 @@ mod report;
 use std::path::{Path, PathBuf};
 
 use anyhow::{anyhow, ensure};
-use clap::parser::ValueSource;
-use clap::{ArgMatches, FromArgMatches};
 use ombre_envoy::flags::Flags;
 use ombre_envoy::model::Model;
-pub use ombre_mesh::args::{Mesh, MeshArgs};
 
 use super::controller_client::runtime;
 use super::output::OutputFormat;
 use crate::envoy_files::directory::Directory;
 use crate::envoy_files::source::Source;
-pub use args::InitArgs;
-pub(super) use args::Options;
+pub(crate) use args::InitArgs;
 use draft::Generator;
 use previous::Previous;
 
+const ENVOY_ADMIN: &str = "http://127.0.0.1:9901";
+
 /// Writes the files, and prints a summary.
-pub fn run(args: &InitArgs, output: OutputFormat) -> anyhow::Result<()> {
-    run_with(args, &Options::default(), output)
-}
-
-pub(super) fn run_matches(
-    args: &InitArgs,
-    matches: &ArgMatches,
-    output: OutputFormat,
-) -> anyhow::Result<()> {
-    let is_given = |id: &str| matches.value_source(id) == Some(ValueSource::CommandLine);
-    for id in ["out", "namespace", "plugin", "filter_url", "delivery_ca"] {
-        if is_given(id) && args.meshes.mesh.is_none() {
-            output.warn(format!(
-                "--{} has no effect without --for",
-                id.replace('_', "-")
-            ));
-        }
-    }
-    let mut options = Options::from_arg_matches(matches)?;
-    options.prefers_file = !is_given("envoy_admin");
-    run_with(args, &options, output)
-}
-
-fn run_with(args: &InitArgs, options: &Options, output: OutputFormat) -> anyhow::Result<()> {
+pub(crate) fn run(args: &InitArgs, output: OutputFormat) -> anyhow::Result<()> {
     if let Some(mesh) = args.meshes.mesh {
-        return mesh::run(mesh, args, options, output);
+        return mesh::run(mesh, args, output);
+    }
+    for option in args.meshes.ignored_without_mesh() {
+        output.warn(format!("{option} has no effect without --for"));
     }
     let beside = args.envoy_config.as_deref().and_then(Path::parent);
     let mut directory = Directory::open(
@@ -63,7 +41,7 @@ fn run_with(args: &InitArgs, options: &Options, output: OutputFormat) -> anyhow:
             .or(beside)
             .unwrap_or(Path::new(".")),
     )?;
-    let mut typed = typed_flags(args, options, &directory);
+    let mut typed = typed_flags(args, &directory);
     let flags = typed.over(&directory.flags);
     let envoy_dir = flags.envoy_dir.as_deref();
     ensure!(
@@ -72,11 +50,15 @@ fn run_with(args: &InitArgs, options: &Options, output: OutputFormat) -> anyhow:
     );
     let given = match (&args.envoy_config, &flags.envoy_config) {
         (Some(path), _) => Source::read(path, envoy_dir)?,
-        (None, Some(path)) if options.prefers_file => {
+        (None, Some(path)) if args.envoy_admin.is_none() => {
             Source::read(&directory.path.join(path), envoy_dir)?
         }
         (None, _) => {
-            runtime()?.block_on(Source::of_envoy(&args.trust.clients()?, &args.envoy_admin))?
+            let admin = args
+                .envoy_admin
+                .clone()
+                .map_or_else(|| ENVOY_ADMIN.parse(), Ok)?;
+            runtime()?.block_on(Source::of_envoy(&args.trust.clients()?, &admin))?
         }
     };
     let is_elsewhere = |path: &PathBuf| directory.portable(path).components().count() > 1;
@@ -99,7 +81,7 @@ fn run_with(args: &InitArgs, options: &Options, output: OutputFormat) -> anyhow:
         directory.flags.envoy_config = Some(directory.portable(path));
         directory.flags.convert = has_ombre && (args.convert || flags.convert);
     }
-    let generator = Generator::new(args, options, &directory, previous.secret()?)?;
+    let generator = Generator::new(args, &directory, previous.secret()?)?;
     let mut draft = previous
         .choose(&generator, &given)
         .map_err(|error| match other_envoy {
@@ -111,9 +93,9 @@ fn run_with(args: &InitArgs, options: &Options, output: OutputFormat) -> anyhow:
 }
 
 /// The flags of this command line that later runs remember.
-fn typed_flags(args: &InitArgs, options: &Options, directory: &Directory) -> Flags {
+fn typed_flags(args: &InitArgs, directory: &Directory) -> Flags {
     let relative = |path: &PathBuf| directory.relative(path);
-    let mut flags = options.flags.clone();
+    let mut flags = args.flags.clone();
     flags.token_file = flags.token_file.as_ref().map(relative);
     flags.local_socket = args.local_socket.as_ref().map(relative);
     flags.policy = args.policy.iter().map(relative).collect();

@@ -10,7 +10,7 @@ use crate::store::Store;
 
 /// `ombre migrate`.
 #[derive(Clone, Debug, clap::Args)]
-pub struct MigrateArgs {
+pub(crate) struct MigrateArgs {
     /// The database.
     #[command(flatten)]
     pub server: ServerArgs,
@@ -20,7 +20,7 @@ pub struct MigrateArgs {
 }
 
 /// Brings the tables up to date. When that fails, nothing changes.
-pub fn run(args: &MigrateArgs, output: OutputFormat) -> anyhow::Result<()> {
+pub(crate) fn run(args: &MigrateArgs, output: OutputFormat) -> anyhow::Result<()> {
     let server = args.server.server(&args.trust.clients()?)?;
     let server = server.context("--store is required")?;
     let (before, after) = Store::migrate(&server)?;

@@ -18,7 +18,7 @@ use crate::terminal::{escaped, escaped_lines};
 /// Nobody reads the answers any more: `ombre status --watch | head`. That ends a command, and is no failure.
 #[derive(Clone, Copy, Debug, thiserror::Error)]
 #[error("standard output was closed")]
-pub struct Unread;
+pub(crate) struct Unread;
 
 /// The line above what needs a person.
 pub(super) const URGENT: &str = "needs attention:";
@@ -28,7 +28,7 @@ const CLEAR: &str = "\x1b[2J\x1b[H";
 
 /// The format of answers and errors.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
-pub enum OutputFormat {
+pub(crate) enum OutputFormat {
     /// Human-readable text.
     #[default]
     Text,
@@ -42,7 +42,7 @@ pub enum OutputFormat {
 
 impl OutputFormat {
     /// The format that a command line asks for which cannot be parsed.
-    pub fn of_broken(args: impl IntoIterator<Item = OsString>) -> Self {
+    pub(crate) fn of_broken(args: impl IntoIterator<Item = OsString>) -> Self {
         let args = args
             .into_iter()
             .map(|arg| arg.to_string_lossy().into_owned());
@@ -62,12 +62,12 @@ impl OutputFormat {
     }
 
     /// Whether a person reads it.
-    pub const fn is_text(self) -> bool {
+    pub(crate) const fn is_text(self) -> bool {
         matches!(self, Self::Text | Self::Wide)
     }
 
     /// Prints the answer of a command in this format. That nobody reads it is no failure.
-    pub fn print(self, answer: &impl Serialize, text: impl Display) -> anyhow::Result<()> {
+    pub(crate) fn print(self, answer: &impl Serialize, text: impl Display) -> anyhow::Result<()> {
         let written = match self {
             Self::Text | Self::Wide => write(&painted(text)),
             Self::Json => print_line(serde_json::to_string_pretty(answer)?),
@@ -83,7 +83,11 @@ impl OutputFormat {
     ///
     /// # Errors
     /// [`Unread`] when nobody reads them any more, so that no further ones are made.
-    pub fn print_next(self, answer: &impl Serialize, text: impl Display) -> anyhow::Result<()> {
+    pub(crate) fn print_next(
+        self,
+        answer: &impl Serialize,
+        text: impl Display,
+    ) -> anyhow::Result<()> {
         match self {
             Self::Text | Self::Wide => print_line(text),
             Self::Json => print_line(serde_json::to_string(answer)?),
@@ -95,7 +99,7 @@ impl OutputFormat {
     }
 
     /// Prints a text of our own as it is, such as a script.
-    pub fn print_raw(self, answer: &impl Serialize, text: &str) -> anyhow::Result<()> {
+    pub(crate) fn print_raw(self, answer: &impl Serialize, text: &str) -> anyhow::Result<()> {
         match self.is_text() {
             true => write(text.trim_end()),
             false => self.print(answer, text),
@@ -103,7 +107,7 @@ impl OutputFormat {
     }
 
     /// Prints an answer in place of the one before. A file or a program gets all of them.
-    pub fn replace(self, answer: &impl Serialize, text: impl Display) -> anyhow::Result<()> {
+    pub(crate) fn replace(self, answer: &impl Serialize, text: impl Display) -> anyhow::Result<()> {
         match self {
             Self::Text | Self::Wide if io::stdout().is_terminal() => {
                 write(&format!("{CLEAR}{}", painted(text)))
@@ -113,7 +117,7 @@ impl OutputFormat {
     }
 
     /// Tells a person something beside the answer. Programs find it in the answer.
-    pub fn remark(self, text: impl Display) {
+    pub(crate) fn remark(self, text: impl Display) {
         if self.is_text() {
             // Unlike `eprintln!` without a panic when nobody reads it.
             let _ = writeln!(io::stderr(), "{}", escaped_lines(&text.to_string()));
@@ -121,7 +125,7 @@ impl OutputFormat {
     }
 
     /// Warns on standard error in every format, for a command whose answer has no place for it.
-    pub fn warn(self, text: impl Display) {
+    pub(crate) fn warn(self, text: impl Display) {
         let line = match self.is_text() {
             true => format!("warning: {text}"),
             false => json!({ "warning": text.to_string() }).to_string(),
@@ -131,7 +135,7 @@ impl OutputFormat {
 
     /// An error as it is printed.
     #[must_use]
-    pub fn error(self, error: &anyhow::Error) -> String {
+    pub(crate) fn error(self, error: &anyhow::Error) -> String {
         match self {
             Self::Text | Self::Wide => error_text(error),
             Self::Json | Self::Yaml => escaped_lines(&error_json(error).to_string()),

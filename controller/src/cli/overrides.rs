@@ -19,7 +19,7 @@ use crate::timestamp::short;
 
 /// `ombre override`.
 #[derive(Clone, Debug, clap::Args)]
-pub struct OverrideArgs {
+pub(crate) struct OverrideArgs {
     /// What to do.
     #[command(subcommand)]
     pub subcommand: OverrideSubcommand,
@@ -27,7 +27,7 @@ pub struct OverrideArgs {
 
 /// The subcommands of `ombre override`.
 #[derive(Clone, Debug, clap::Subcommand)]
-pub enum OverrideSubcommand {
+pub(crate) enum OverrideSubcommand {
     /// List all overrides, with who set them and why.
     List(ListArgs),
     /// Send a version's requests to another version.
@@ -40,7 +40,7 @@ pub enum OverrideSubcommand {
 
 /// `ombre override list`.
 #[derive(Clone, Debug, clap::Args)]
-pub struct ListArgs {
+pub(crate) struct ListArgs {
     /// The controller.
     #[command(flatten)]
     pub at: ControllerArgs,
@@ -48,7 +48,7 @@ pub struct ListArgs {
 
 /// `ombre override send`.
 #[derive(Clone, Debug, clap::Args)]
-pub struct SendArgs {
+pub(crate) struct SendArgs {
     /// The controller.
     #[command(flatten)]
     pub at: ControllerArgs,
@@ -67,7 +67,7 @@ pub struct SendArgs {
 
 /// `ombre override freeze`.
 #[derive(Clone, Debug, clap::Args)]
-pub struct FreezeArgs {
+pub(crate) struct FreezeArgs {
     /// The controller.
     #[command(flatten)]
     pub at: ControllerArgs,
@@ -87,7 +87,7 @@ pub struct FreezeArgs {
 
 /// `ombre override end`.
 #[derive(Clone, Debug, clap::Args)]
-pub struct EndArgs {
+pub(crate) struct EndArgs {
     /// The controller.
     #[command(flatten)]
     pub at: ControllerArgs,
@@ -104,7 +104,7 @@ pub struct EndArgs {
 
 /// `ombre route`.
 #[derive(Clone, Debug, clap::Args)]
-pub struct RouteArgs {
+pub(crate) struct RouteArgs {
     /// What to do.
     #[command(subcommand)]
     pub subcommand: RouteSubcommand,
@@ -112,7 +112,7 @@ pub struct RouteArgs {
 
 /// The subcommands of `ombre route`.
 #[derive(Clone, Debug, clap::Subcommand)]
-pub enum RouteSubcommand {
+pub(crate) enum RouteSubcommand {
     /// Disable a route, so that its requests get 404.
     Off(RouteOffArgs),
     /// Enable a disabled route.
@@ -121,7 +121,7 @@ pub enum RouteSubcommand {
 
 /// `ombre route off`.
 #[derive(Clone, Debug, clap::Args)]
-pub struct RouteOffArgs {
+pub(crate) struct RouteOffArgs {
     /// The controller.
     #[command(flatten)]
     pub at: ControllerArgs,
@@ -138,7 +138,7 @@ pub struct RouteOffArgs {
 
 /// `ombre route on`.
 #[derive(Clone, Debug, clap::Args)]
-pub struct RouteOnArgs {
+pub(crate) struct RouteOnArgs {
     /// The controller.
     #[command(flatten)]
     pub at: ControllerArgs,
@@ -151,7 +151,7 @@ pub struct RouteOnArgs {
 
 /// `ombre blackout`.
 #[derive(Clone, Debug, clap::Args)]
-pub struct BlackoutArgs {
+pub(crate) struct BlackoutArgs {
     /// The controller.
     #[command(flatten)]
     pub at: ControllerArgs,
@@ -176,19 +176,19 @@ pub struct BlackoutArgs {
 
 /// The word that ends a blackout.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
-pub enum BlackoutEnd {
+pub(crate) enum BlackoutEnd {
     /// Let rollouts continue.
     End,
 }
 
 /// Begins or ends a blackout.
-pub fn blackout(args: &BlackoutArgs, output: OutputFormat) -> anyhow::Result<()> {
+pub(crate) fn blackout(args: &BlackoutArgs, output: OutputFormat) -> anyhow::Result<()> {
     let until = args.until.map(|until| json!({ "until": until }));
     patch(&args.at, &args.by, json!({ "blackout": until }), output)
 }
 
 /// Changes or shows overrides.
-pub fn run(args: &OverrideArgs, output: OutputFormat) -> anyhow::Result<()> {
+pub(crate) fn run(args: &OverrideArgs, output: OutputFormat) -> anyhow::Result<()> {
     let (at, by, change) = match &args.subcommand {
         OverrideSubcommand::List(args) => {
             let client = ControllerClient::new(&args.at)?;
@@ -217,7 +217,7 @@ pub fn run(args: &OverrideArgs, output: OutputFormat) -> anyhow::Result<()> {
 }
 
 /// Switches a route off or on.
-pub fn route(args: &RouteArgs, output: OutputFormat) -> anyhow::Result<()> {
+pub(crate) fn route(args: &RouteArgs, output: OutputFormat) -> anyhow::Result<()> {
     let (at, by, route, change) = match &args.subcommand {
         RouteSubcommand::Off(args) => {
             let until = args.until.map(|until| json!({ "until": until }));

@@ -21,7 +21,7 @@ use crate::policies::preview::{InForce, preview};
 
 /// `ombre plan`.
 #[derive(Clone, Debug, clap::Args)]
-pub struct PlanArgs {
+pub(crate) struct PlanArgs {
     /// The proposed policy files, or a directory of them. Each replaces the active file that defines the same services.
     #[arg(value_name = "FILE|DIR", required = true)]
     pub files: Vec<PathBuf>,
@@ -35,7 +35,7 @@ pub struct PlanArgs {
 }
 
 /// Prints what would change.
-pub fn run(args: &PlanArgs, output: OutputFormat) -> anyhow::Result<Ended> {
+pub(crate) fn run(args: &PlanArgs, output: OutputFormat) -> anyhow::Result<Ended> {
     let given = proposed::read(&args.files)?;
     let changes = if args.against.is_empty() {
         let client = ControllerClient::new(&args.at)?;

@@ -14,7 +14,7 @@ use crate::api::deprecated::evidence;
 
 /// `ombre record`.
 #[derive(Clone, Debug, clap::Args)]
-pub struct RecordArgs {
+pub(crate) struct RecordArgs {
     /// The controller.
     #[command(flatten)]
     pub at: ControllerArgs,
@@ -33,7 +33,7 @@ pub struct RecordArgs {
 }
 
 /// Appends the recording line by line until the controller stops or the command is interrupted.
-pub fn run(args: &RecordArgs, output: OutputFormat) -> anyhow::Result<()> {
+pub(crate) fn run(args: &RecordArgs, output: OutputFormat) -> anyhow::Result<()> {
     let client = ControllerClient::new(&args.at)?;
     let target = args.evidence.as_ref().unwrap_or(&args.recording);
     let path = target.display().to_string();

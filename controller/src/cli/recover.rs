@@ -7,7 +7,7 @@ use super::output::OutputFormat;
 
 /// `ombre recover`.
 #[derive(Clone, Debug, clap::Args)]
-pub struct RecoverArgs {
+pub(crate) struct RecoverArgs {
     /// The controller.
     #[command(flatten)]
     pub at: ControllerArgs,
@@ -17,7 +17,7 @@ pub struct RecoverArgs {
 }
 
 /// Publishes above the revision.
-pub fn run(args: &RecoverArgs, output: OutputFormat) -> anyhow::Result<()> {
+pub(crate) fn run(args: &RecoverArgs, output: OutputFormat) -> anyhow::Result<()> {
     let client = ControllerClient::new(&args.at)?;
     let answer: RecoverResponse =
         typed(client.post("/v1/recover", &RecoverRequest { above: args.above }))?;

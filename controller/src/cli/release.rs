@@ -17,7 +17,7 @@ use std::process;
 use super::exit::Ended;
 use super::interrupts::{Interrupted, exit_code};
 use super::output::OutputFormat;
-pub use args::ReleaseArgs;
+pub(crate) use args::ReleaseArgs;
 use pipeline::Pipeline;
 use sender::{TimedOut, is_dismissed};
 

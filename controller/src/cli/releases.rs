@@ -1,6 +1,5 @@
 //! `ombre releases`: what was shipped, and what failed.
 
-use clap::{ArgMatches, FromArgMatches};
 use console::truncate_str;
 use ombre_api::releases::{ReleaseRecord, ReleaseRecords};
 use ombre_release::duration::{Millis, Moment};
@@ -13,13 +12,11 @@ use super::table::{headed, optional};
 use super::values::since;
 use crate::timestamp::{short, span};
 
-pub(super) const NAME: &str = "releases";
 const CAUSE_WIDTH: usize = 70;
 
-/// List releases with their results, newest first. `--output wide` shows whole build IDs and causes.
-#[derive(Debug, clap::Parser)]
-#[command(name = NAME)]
-pub(super) struct ReleasesArgs {
+/// `ombre releases`.
+#[derive(Debug, clap::Args)]
+pub(crate) struct ReleasesArgs {
     #[command(flatten)]
     at: ControllerArgs,
     /// Only list the releases of this service.
@@ -29,8 +26,7 @@ pub(super) struct ReleasesArgs {
     since: Moment,
 }
 
-pub(super) fn run(matches: &ArgMatches, output: OutputFormat) -> anyhow::Result<()> {
-    let args = ReleasesArgs::from_arg_matches(matches)?;
+pub(super) fn run(args: &ReleasesArgs, output: OutputFormat) -> anyhow::Result<()> {
     let mut path = format!("/v1/history/releases?since={}", args.since.unix_millis());
     if let Some(service) = &args.service {
         path += &format!("&service={}", service_name(service)?);

@@ -22,7 +22,7 @@ const PAUSE: Duration = Duration::from_millis(100);
 /// `ombre run`.
 #[derive(Clone, Debug, clap::Args)]
 #[command(mut_arg("policies", |arg| arg.long(None).num_args(1..).help("The policy files. `ombre example run-policy` prints a starter policy")))]
-pub struct RunArgs {
+pub(crate) struct RunArgs {
     /// The address of Envoy's admin interface. Any client that can connect to it can stop Envoy.
     #[arg(long, value_name = "ADDRESS", default_value = "127.0.0.1:9901")]
     pub admin: SocketAddr,
@@ -32,7 +32,7 @@ pub struct RunArgs {
 }
 
 /// Runs both until SIGTERM or Ctrl-C, or until Envoy ends.
-pub fn run(args: RunArgs, output: OutputFormat) -> anyhow::Result<()> {
+pub(crate) fn run(args: RunArgs, output: OutputFormat) -> anyhow::Result<()> {
     let policy = Compiled::from_files(&args.serve.policies, &SlotTables::default())?.policy;
     ensure!(
         !policy.listeners().is_empty(),

@@ -6,7 +6,7 @@ use super::output::OutputFormat;
 
 /// `ombre schema`.
 #[derive(Clone, Debug, clap::Args)]
-pub struct SchemaArgs {
+pub(crate) struct SchemaArgs {
     /// Print the schema for experiment files instead.
     #[arg(long)]
     pub experiment: bool,
@@ -16,7 +16,7 @@ pub struct SchemaArgs {
 }
 
 /// Prints the schema, which is JSON in both formats.
-pub fn run(args: &SchemaArgs, output: OutputFormat) -> anyhow::Result<()> {
+pub(crate) fn run(args: &SchemaArgs, output: OutputFormat) -> anyhow::Result<()> {
     if args.crd {
         let definition = ombre_kubernetes::crd::definition();
         return output.print(

@@ -38,10 +38,10 @@ use crate::server::http_servers::{HttpServers, admin_socket};
 use crate::server::process::{self, StopSignals};
 use crate::server::{NewCollector, Server};
 use crate::store::access::StoreAccess;
-pub use args::ServeArgs;
+pub(crate) use args::ServeArgs;
 
 /// Serves until SIGTERM or Ctrl-C.
-pub fn run(args: ServeArgs) -> anyhow::Result<()> {
+pub(crate) fn run(args: ServeArgs) -> anyhow::Result<()> {
     run_beside(args, || Ok(pending()))
 }
 
@@ -170,9 +170,13 @@ fn collector(args: &ServeArgs) -> NewCollector {
     let files = args.evidence_files.clone();
     Box::new(
         move |clients, pushed: Arc<PushedStatistics>| match prometheus.clone() {
-            Some(url) => {
-                Collector::of_store(clients, url, files.clone().into(), &selector, label.clone())
-            }
+            Some(url) => Collector::of_prometheus(
+                clients,
+                url,
+                files.clone().into(),
+                &selector,
+                label.clone(),
+            ),
             None => Ok(Collector::of_envoys(clients, admins.clone())?.with_pushed(pushed)),
         },
     )

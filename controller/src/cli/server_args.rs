@@ -8,7 +8,7 @@ use crate::store::{PostgresAddressError, PostgresServer};
 
 /// The PostgreSQL database of one or several controllers.
 #[derive(Clone, Debug, Default, clap::Args)]
-pub struct ServerArgs {
+pub(crate) struct ServerArgs {
     /// Store all state in this PostgreSQL database instead of the state directory, such as
     /// `postgres://ombre@db.example.com/ombre`. Several controllers can share it: one leads and the others stand by.
     /// TLS is required unless the URL ends with `?sslmode=disable`.

@@ -14,11 +14,11 @@ use super::output::OutputFormat;
 use crate::api::deprecated::{evidence, fields};
 use crate::policies::compiled::Compiled;
 use crate::releases::recording::Line;
-pub use crate::releases::simulation::{SimulatedEvent, Simulation};
+use crate::releases::simulation::Simulation;
 
 /// `ombre simulate`.
 #[derive(Clone, Debug, clap::Args)]
-pub struct SimulateArgs {
+pub(crate) struct SimulateArgs {
     /// A policy file. May be repeated; the files are combined into one policy.
     #[arg(long = "policy", value_name = "FILE", required = true)]
     pub policies: Vec<PathBuf>,
@@ -37,7 +37,7 @@ pub struct SimulateArgs {
 }
 
 /// Prints what would have happened.
-pub fn run(args: &SimulateArgs, output: OutputFormat) -> anyhow::Result<()> {
+pub(crate) fn run(args: &SimulateArgs, output: OutputFormat) -> anyhow::Result<()> {
     let compiled = Compiled::from_files(&args.policies, &SlotTables::default())?;
     let mut simulation = Simulation::new(&compiled.policy);
     let path = args.evidence.as_ref().unwrap_or(&args.recording);

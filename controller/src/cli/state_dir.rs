@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 /// The state directory of a controller.
 #[derive(Clone, Debug, clap::Args)]
-pub struct StateDirArgs {
+pub(crate) struct StateDirArgs {
     /// The directory for the controller's database of policies, groups, overrides, releases, history and sync logs.
     /// This state keeps users in their groups across restarts.
     #[arg(

@@ -27,7 +27,7 @@ const WATCH_EVERY: Duration = Duration::from_secs(1);
 
 /// `ombre status`.
 #[derive(Clone, Debug, clap::Args)]
-pub struct StatusArgs {
+pub(crate) struct StatusArgs {
     /// The controller.
     #[command(flatten)]
     pub at: ControllerArgs,
@@ -42,7 +42,7 @@ pub struct StatusArgs {
 }
 
 /// Prints the status, again and again with `--watch`.
-pub fn run(args: &StatusArgs, output: OutputFormat) -> anyhow::Result<()> {
+pub(crate) fn run(args: &StatusArgs, output: OutputFormat) -> anyhow::Result<()> {
     let client = ControllerClient::new(&args.at)?;
     let verbose = args.verbose || output == OutputFormat::Wide;
     let (mut answer, mut text) = status(args, verbose, &client)?;

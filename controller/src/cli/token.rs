@@ -10,7 +10,7 @@ use crate::access::token::Token;
 
 /// `ombre token`.
 #[derive(Clone, Debug, clap::Args)]
-pub struct TokenArgs {
+pub(crate) struct TokenArgs {
     /// What to do.
     #[command(subcommand)]
     pub subcommand: TokenSubcommand,
@@ -18,7 +18,7 @@ pub struct TokenArgs {
 
 /// The subcommands of `ombre token`.
 #[derive(Clone, Debug, clap::Subcommand)]
-pub enum TokenSubcommand {
+pub(crate) enum TokenSubcommand {
     /// Generate a token. Prints it to standard output, and its access file entry to standard error. The token is not
     /// stored and cannot be shown again.
     Create(CreateArgs),
@@ -26,7 +26,7 @@ pub enum TokenSubcommand {
 
 /// `ombre token create`.
 #[derive(Clone, Debug, clap::Args)]
-pub struct CreateArgs {
+pub(crate) struct CreateArgs {
     /// The name of the principal that the token belongs to.
     #[arg(long, default_value = "new-principal")]
     pub name: String,
@@ -36,7 +36,7 @@ pub struct CreateArgs {
 }
 
 /// Prints the token.
-pub fn run(args: &TokenArgs, output: OutputFormat) -> anyhow::Result<()> {
+pub(crate) fn run(args: &TokenArgs, output: OutputFormat) -> anyhow::Result<()> {
     let TokenSubcommand::Create(args) = &args.subcommand;
     let token = Token::create().map_err(io::Error::other)?;
     // First the token: with a full disk behind standard output the lines would be those of a token that is lost.

@@ -28,7 +28,7 @@ const TIME_LIMIT: Duration = Duration::from_secs(5);
 
 /// `ombre validate`.
 #[derive(Clone, Debug, clap::Args)]
-pub struct ValidateArgs {
+pub(crate) struct ValidateArgs {
     /// The policy files, or directories of them, which are combined into one policy.
     #[arg(value_name = "FILE", required_unless_present = "access")]
     pub policies: Vec<PathBuf>,
@@ -65,7 +65,7 @@ struct Valid {
 }
 
 /// Prints what valid files contain. Warnings and notes go to standard error, one a line.
-pub fn run(args: &ValidateArgs, output: OutputFormat) -> anyhow::Result<()> {
+pub(crate) fn run(args: &ValidateArgs, output: OutputFormat) -> anyhow::Result<()> {
     let mut valid = Valid::default();
     let mut lines = Vec::new();
     if let Some(path) = &args.access {

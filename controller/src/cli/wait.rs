@@ -29,7 +29,7 @@ use crate::terminal::exemplar;
 
 /// `ombre wait`.
 #[derive(Clone, Debug, clap::Args)]
-pub struct WaitArgs {
+pub(crate) struct WaitArgs {
     /// The controller.
     #[command(flatten)]
     pub at: ControllerArgs,
@@ -53,7 +53,7 @@ pub struct WaitArgs {
 
 /// How a release can end.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
-pub enum WaitFor {
+pub(crate) enum WaitFor {
     /// The candidate is holding its share. This includes 0% before the release has started, so pipelines should use
     /// `promoted`.
     Stable,
@@ -178,7 +178,7 @@ impl Standing {
 }
 
 /// Waits until the release has ended, or the time is up.
-pub fn run(args: &WaitArgs, output: OutputFormat) -> anyhow::Result<Ended> {
+pub(crate) fn run(args: &WaitArgs, output: OutputFormat) -> anyhow::Result<Ended> {
     if let Some((namespace, name)) = args.service.split_once('/') {
         anyhow::ensure!(
             args.candidate.is_none() && args.build_id.is_none() && args.what != WaitFor::FailedBack,

@@ -25,7 +25,7 @@ fn is_move(entry: &HistoryEntry) -> bool {
 
 /// `ombre why`.
 #[derive(Clone, Debug, clap::Args)]
-pub struct WhyArgs {
+pub(crate) struct WhyArgs {
     /// The controller.
     #[command(flatten)]
     pub at: ControllerArgs,
@@ -37,7 +37,7 @@ pub struct WhyArgs {
 }
 
 /// Prints the last moves, newest first.
-pub fn run(args: &WhyArgs, output: OutputFormat) -> anyhow::Result<()> {
+pub(crate) fn run(args: &WhyArgs, output: OutputFormat) -> anyhow::Result<()> {
     let client = ControllerClient::new(&args.at)?;
     let release = match client.release(&args.service) {
         Ok(release) => Some(release),

@@ -20,7 +20,7 @@ pub(crate) const INHERITED_TOKEN: &str = "OMBRE_INHERITED_TOKEN";
 
 /// What proves who asks.
 #[derive(Clone, Debug, Default, clap::Args)]
-pub struct CredentialArgs {
+pub(crate) struct CredentialArgs {
     /// A file containing your API token. Defaults to the token in `OMBRE_TOKEN`, then the file named by
     /// `OMBRE_TOKEN_FILE`, then the admin token in a local controller's state directory, then the OIDC token of a
     /// GitHub Actions job. The file is read again for each request.

@@ -31,14 +31,14 @@ static UNREACHABLE: LogLimit = LogLimit::new();
 static UNCHECKED: LogLimit = LogLimit::new();
 
 /// The Envoys that are asked.
-pub struct ClusterCheck {
+pub(crate) struct ClusterCheck {
     client: Client,
     admins: Vec<Url>,
 }
 
 /// Why an Envoy's clusters are not known.
 #[derive(Debug, thiserror::Error)]
-pub enum AdminError {
+pub(crate) enum AdminError {
     /// It does not answer.
     #[error(transparent)]
     Body(#[from] BodyError),
@@ -50,7 +50,7 @@ pub enum AdminError {
 /// An Envoy does not answer.
 #[derive(Debug, thiserror::Error)]
 #[error("no response from the Envoy at {admin}")]
-pub struct Unreachable {
+pub(crate) struct Unreachable {
     admin: String,
     source: AdminError,
 }
@@ -69,7 +69,7 @@ struct Status {
 impl ClusterCheck {
     /// # Errors
     /// When the HTTP client cannot be built.
-    pub fn new(clients: &Clients, admins: Vec<Url>) -> Result<Self, reqwest::Error> {
+    pub(crate) fn new(clients: &Clients, admins: Vec<Url>) -> Result<Self, reqwest::Error> {
         let client = clients.direct(TIME_LIMIT)?;
         Ok(Self { client, admins })
     }
@@ -79,7 +79,7 @@ impl ClusterCheck {
     ///
     /// # Errors
     /// When an Envoy does not answer.
-    pub async fn without_health_checks(
+    pub(crate) async fn without_health_checks(
         &self,
         policy: &Policy,
     ) -> Result<Vec<Problem>, Unreachable> {

@@ -1,8 +1,6 @@
 //! Follows the configuration of the Envoys whose admin addresses are known, so that the status can say where it does not fit
 //! the policy. A dump keeps Envoy's main thread busy, and so it is read after a restart of that Envoy, and rarely otherwise.
 
-mod compat;
-
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
@@ -32,7 +30,7 @@ const SIZE_LIMIT: usize = 4 << 20;
 
 /// What was read last.
 #[derive(Clone, Debug, Default)]
-pub struct ConfigWatch {
+pub(crate) struct ConfigWatch {
     /// By admin address.
     running: Arc<Mutex<BTreeMap<String, Summary>>>,
     /// By the path of an output of `ombre init`.
@@ -44,7 +42,7 @@ impl ConfigWatch {
     ///
     /// # Errors
     /// When the HTTP client cannot be built.
-    pub fn start(clients: &Clients, admins: &[Url]) -> reqwest::Result<Self> {
+    pub(crate) fn start(clients: &Clients, admins: &[Url]) -> reqwest::Result<Self> {
         let (watch, client) = (Self::default(), clients.direct(PAUSE)?);
         for admin in admins {
             tokio::spawn(watch.clone().follow(client.clone(), admin.clone()));
@@ -53,7 +51,7 @@ impl ConfigWatch {
     }
 
     /// Admin addresses, each with something there that does not fit this policy.
-    pub fn problems_with(&self, policy: &Policy) -> Vec<(String, String)> {
+    pub(crate) fn problems_with(&self, policy: &Policy) -> Vec<(String, String)> {
         each(&self.running.lock(), |summary| summary.problems(policy))
     }
 

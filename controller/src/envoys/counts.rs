@@ -9,7 +9,7 @@ use crate::policies::published::Readable;
 
 /// The number of Envoys by what is wrong with them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct EnvoyCounts {
+pub(crate) struct EnvoyCounts {
     /// May serve traffic: connected now or recently.
     pub live: usize,
     /// Disappeared a minute to an hour ago without closing their connections.
@@ -28,7 +28,7 @@ pub struct EnvoyCounts {
 
 /// The Envoys that do not run the newest document.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Behind {
+pub(crate) struct Behind {
     /// Their number.
     pub envoys: usize,
     /// The longest time for which one of them has been behind.
@@ -37,7 +37,7 @@ pub struct Behind {
 
 impl EnvoyCounts {
     /// `newer_since` returns since when there has been a newer document than a revision.
-    pub fn of(
+    pub(crate) fn of(
         envoys: &[Envoy],
         now: Instant,
         newer_since: impl Fn(Kind, Option<Revision>) -> Option<Instant>,
@@ -82,11 +82,11 @@ impl EnvoyCounts {
 }
 
 /// The decisions that each Envoy runs which serves, the oldest first.
-pub struct AppliedDecisions(Vec<Option<Revision>>);
+pub(crate) struct AppliedDecisions(Vec<Option<Revision>>);
 
 impl AppliedDecisions {
     /// Those of these Envoys. One that is ahead runs decisions of another controller, and so none.
-    pub fn of(envoys: &[Envoy]) -> Self {
+    pub(crate) fn of(envoys: &[Envoy]) -> Self {
         let serving = envoys
             .iter()
             .filter(|envoy| envoy.presence == Presence::Serving);
@@ -97,7 +97,7 @@ impl AppliedDecisions {
     }
 
     /// The number of all, and of those that run this revision or a newer one.
-    pub fn count(&self, published: Option<Revision>) -> (usize, usize) {
+    pub(crate) fn count(&self, published: Option<Revision>) -> (usize, usize) {
         let Self(applied) = self;
         let older = match published {
             Some(_) => applied.partition_point(|revision| *revision < published),

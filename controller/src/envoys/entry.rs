@@ -19,7 +19,7 @@ const LONGEST_CRASH: usize = 8192;
 
 /// What the polls of an Envoy say of its filter entry.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-pub struct EntryReport {
+pub(crate) struct EntryReport {
     /// Whether cluster specifiers or twin routes follow its decisions, instead of `cluster_header`.
     pub routes_by_match: bool,
     /// The number of its workers whose filter has crashed. Their requests take the original routes.
@@ -141,7 +141,7 @@ impl Envoys {
 }
 
 /// Refuses what the filter of an Envoy that serves cannot follow, and what the other check refuses.
-pub struct FilterCheck<C> {
+pub(crate) struct FilterCheck<C> {
     /// The Envoys that are served.
     pub envoys: Arc<Envoys>,
     /// The other check.

@@ -12,7 +12,7 @@ const LONGEST_INSTANCE: usize = 64;
 
 /// Identifies an Envoy. Several may have the same `node.id`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema)]
-pub struct EnvoyId {
+pub(crate) struct EnvoyId {
     /// Its `node.id`.
     pub name: String,
     /// The number that its process has drawn, as its polls say.

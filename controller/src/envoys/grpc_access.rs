@@ -16,7 +16,7 @@ use crate::store::access::StoreAccess;
 
 /// Refuses clients that are no Envoys.
 #[derive(Clone)]
-pub struct GrpcAccess {
+pub(crate) struct GrpcAccess {
     /// Knows whether this controller is up to date.
     pub store: Arc<StoreAccess>,
     /// Who has access.

@@ -15,7 +15,7 @@ use crate::policies::published::{PublishedDocument, Readable};
 use crate::store::Freshness;
 
 /// How long a poll waits. The filter itself gives up after 45 s.
-pub const PATIENCE: Duration = Duration::from_secs(30);
+pub(crate) const PATIENCE: Duration = Duration::from_secs(30);
 /// The same for a filter that is applying decisions. It reports the result only once, and the next poll repeats a report that
 /// was lost. One of several controllers may exit before the leader has the report. And if a filter does not number its calls,
 /// this poll may arrive after the report, and overwrite it.
@@ -23,7 +23,7 @@ const APPLYING: Duration = Duration::from_secs(2);
 
 /// What a filter asks for.
 #[derive(Clone, Copy, Debug)]
-pub struct Poll {
+pub(crate) struct Poll {
     /// The document.
     pub kind: Kind,
     /// The revision that it has.
@@ -37,7 +37,7 @@ pub struct Poll {
 }
 
 /// A document that is newer than the one that the filter has. `None` when none appears in time or the controller stops.
-pub async fn wait(
+pub(crate) async fn wait(
     publisher: &Arc<Publisher>,
     poll: Poll,
     patience: Duration,

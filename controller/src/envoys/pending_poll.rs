@@ -9,7 +9,7 @@ use ombre_listen::Hangup;
 use super::{EnvoyId, Envoys};
 
 /// A pending poll. Dropping it without [`PendingPoll::answered`] means that the client disconnected.
-pub struct PendingPoll {
+pub(crate) struct PendingPoll {
     envoys: Arc<Envoys>,
     id: EnvoyId,
     answered: bool,
@@ -17,7 +17,7 @@ pub struct PendingPoll {
 
 impl PendingPoll {
     /// Registers a poll that [`Envoys::polled`] has seen. `None` if it has no `node.id`.
-    pub fn begin(envoys: &Arc<Envoys>, headers: &HeaderMap) -> Option<Self> {
+    pub(crate) fn begin(envoys: &Arc<Envoys>, headers: &HeaderMap) -> Option<Self> {
         let id = EnvoyId::of(headers)?;
         envoys.table.lock().get_mut(&id)?.waiting += 1;
         Some(Self {
@@ -29,7 +29,7 @@ impl PendingPoll {
 
     /// The same with what is known of its connection.
     #[must_use]
-    pub fn over(self, connection: Option<Hangup>) -> Self {
+    pub(crate) fn over(self, connection: Option<Hangup>) -> Self {
         if let Some(envoy) = self.envoys.table.lock().get_mut(&self.id) {
             envoy.hangup = connection;
         }
@@ -37,7 +37,7 @@ impl PendingPoll {
     }
 
     /// The poll gets an answer. Whether that arrives is not known.
-    pub fn answered(mut self) {
+    pub(crate) fn answered(mut self) {
         self.answered = true;
     }
 }

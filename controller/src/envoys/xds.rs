@@ -37,7 +37,7 @@ const MOST_STREAMS_EACH: usize = 20;
 const PENDING_CLUSTERS: usize = 1024;
 
 /// An xDS server that is bound and does not serve yet.
-pub struct Xds {
+pub(crate) struct Xds {
     listeners: Vec<BoundListener>,
     wasm: FilterCode,
     registry: Arc<Registry>,
@@ -50,7 +50,7 @@ impl Xds {
     ///
     /// # Errors
     /// As [`BoundListener::open`].
-    pub fn bind(
+    pub(crate) fn bind(
         config: Option<ListenConfig>,
         wasm: impl Into<FilterCode>,
         stop: &watch::Receiver<bool>,
@@ -66,7 +66,7 @@ impl Xds {
     }
 
     /// Serves Envoys on this machine too, over this socket.
-    pub fn add_local(&mut self, listener: BoundListener) {
+    pub(crate) fn add_local(&mut self, listener: BoundListener) {
         self.listeners.push(listener);
     }
 
@@ -76,23 +76,23 @@ impl Xds {
     }
 
     /// Where it listens.
-    pub fn listeners(&self) -> &[BoundListener] {
+    pub(crate) fn listeners(&self) -> &[BoundListener] {
         &self.listeners
     }
 
     /// The registry of connected Envoys.
-    pub fn registry(&self) -> Arc<Registry> {
+    pub(crate) fn registry(&self) -> Arc<Registry> {
         Arc::clone(&self.registry)
     }
 
     /// The cluster of each new configuration, once the first Envoy has accepted it.
-    pub fn clusters(&self) -> broadcast::Receiver<String> {
+    pub(crate) fn clusters(&self) -> broadcast::Receiver<String> {
         self.clusters.subscribe()
     }
 
     /// Serves what the publisher publishes to those who have access, until `stop` becomes true. `more` are other
     /// services for the same Envoys.
-    pub async fn run(
+    pub(crate) async fn run(
         self,
         store: &Arc<StoreAccess>,
         publisher: Arc<Publisher>,

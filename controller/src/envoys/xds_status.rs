@@ -15,7 +15,7 @@ use crate::timestamp;
 
 /// The xDS side of an Envoy.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
-pub struct XdsStatus {
+pub(crate) struct XdsStatus {
     /// Its `node.cluster`.
     pub cluster: String,
     /// Its open streams.
@@ -24,7 +24,7 @@ pub struct XdsStatus {
 
 /// An xDS stream.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
-pub struct StreamView {
+pub(crate) struct StreamView {
     /// `sotw` or `delta`.
     #[schema(value_type = String)]
     pub flavor: Cow<'static, str>,
@@ -42,7 +42,7 @@ pub struct StreamView {
 
 /// The status of one resource type.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
-pub struct TypeView {
+pub(crate) struct TypeView {
     /// The last accepted version.
     pub accepted: Option<String>,
     /// The version that was sent and is not answered yet.
@@ -53,7 +53,7 @@ pub struct TypeView {
 
 /// A refused version.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
-pub struct RefusedVersion {
+pub(crate) struct RefusedVersion {
     /// The version.
     pub version: String,
     /// The reason that Envoy gave.

@@ -11,7 +11,7 @@ use tokio::time::Instant;
 use super::outcomes::{OutcomeInbox, Reported, Reporters};
 use super::prometheus::{Prometheus, StoreFiles};
 use super::source::SourceKind;
-pub use super::source::SourceStatus;
+pub(crate) use super::source::SourceStatus;
 use super::statistics::pushed::PushedStatistics;
 use super::statistics::{Reading, ScrapeRequest, Scrapes, Statistics};
 use super::unseen::SeenEnvoys;
@@ -22,7 +22,7 @@ use crate::http_clients::address::shown;
 
 /// All sources.
 #[derive(Debug)]
-pub struct Collector {
+pub(crate) struct Collector {
     /// The reports of filters, and their status once there are some.
     reporters: Option<(Reporters, SourceStatus)>,
     /// Whether the filter of every Envoy with statistics reported in the last tick.
@@ -50,20 +50,20 @@ impl Collector {
     ///
     /// # Errors
     /// When the HTTP client cannot be built.
-    pub fn of_envoys(clients: &Clients, admins: Vec<Url>) -> Result<Self, reqwest::Error> {
+    pub(crate) fn of_envoys(clients: &Clients, admins: Vec<Url>) -> Result<Self, reqwest::Error> {
         Statistics::of_envoys(clients, admins).map(Self::new)
     }
 
     /// Uses the statistics that Envoys push too. An Envoy whose admin address answers counts once.
     #[must_use]
-    pub fn with_pushed(mut self, pushed: Arc<PushedStatistics>) -> Self {
+    pub(crate) fn with_pushed(mut self, pushed: Arc<PushedStatistics>) -> Self {
         self.statistics.add_pushed(pushed);
         self
     }
 
     /// Uses the reports of filters too, in place of the statistics of their Envoys.
     #[must_use]
-    pub fn with_outcomes(mut self, inbox: Arc<OutcomeInbox>) -> Self {
+    pub(crate) fn with_outcomes(mut self, inbox: Arc<OutcomeInbox>) -> Self {
         self.reporters = Some((Reporters::new(inbox), SourceStatus::new(SourceKind::Filter)));
         self
     }
@@ -73,20 +73,7 @@ impl Collector {
     ///
     /// # Errors
     /// When the HTTP client cannot be built.
-    pub fn of_prometheus(
-        clients: &Clients,
-        url: Url,
-        selector: &str,
-        node_label: Option<String>,
-    ) -> Result<Self, reqwest::Error> {
-        Self::of_store(clients, url, StoreFiles::default(), selector, node_label)
-    }
-
-    /// As [`Collector::of_prometheus`], with the credentials in these files.
-    ///
-    /// # Errors
-    /// When the HTTP client cannot be built.
-    pub fn of_store(
+    pub(crate) fn of_prometheus(
         clients: &Clients,
         url: Url,
         files: StoreFiles,
@@ -185,7 +172,8 @@ mod tests {
             .parse()
             .unwrap();
         let envoys = Collector::of_envoys(&clients, vec![url.clone()]).unwrap();
-        let prometheus = Collector::of_prometheus(&clients, url, "", None).unwrap();
+        let prometheus =
+            Collector::of_prometheus(&clients, url, Default::default(), "", None).unwrap();
         let request = ScrapeRequest {
             clusters: Arc::default(),
             routes: Arc::default(),

@@ -15,10 +15,10 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 use tracing::warn;
 
-pub use super::prometheus::StoreFiles;
+pub(crate) use super::prometheus::StoreFiles;
 use crate::clock::Clock;
 use crate::logging::LogLimit;
-pub use store::GuardrailStore;
+pub(crate) use store::GuardrailStore;
 
 /// The time between two questions for the same value. Short in tests, which would otherwise wait.
 const EVERY: Duration = Duration::from_millis(if cfg!(test) { 50 } else { 10_000 });
@@ -58,7 +58,7 @@ struct Answers {
 
 impl GuardrailStore {
     /// The guardrails whose queries cannot work, each with its service and the reason.
-    pub async fn broken(
+    pub(crate) async fn broken(
         &self,
         releases: &BTreeMap<String, ReleaseSpec>,
     ) -> Vec<(String, String, String)> {

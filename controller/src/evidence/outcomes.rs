@@ -10,7 +10,7 @@ mod reporters;
 mod rows;
 
 pub(crate) use failures::FailuresByEnvoy;
-pub use inbox::OutcomeInbox;
+pub(crate) use inbox::OutcomeInbox;
 pub(crate) use lanes::Omissions;
 pub(super) use lanes::{LaneEvidence, LaneTallies, append};
 pub(crate) use misroutes::{Detour, MISROUTE_TIMEOUT, Misroutes};

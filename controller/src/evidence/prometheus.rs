@@ -16,7 +16,7 @@ const TIME_LIMIT: Duration = Duration::from_secs(5);
 
 /// What the store wants to see, each in a file that is read for every question, so that it can be changed.
 #[derive(Clone, Debug, Default)]
-pub struct StoreFiles {
+pub(crate) struct StoreFiles {
     /// A bearer token.
     pub token: Option<PathBuf>,
     /// `user:password`.

@@ -20,7 +20,7 @@ pub(crate) enum SourceKind<'a> {
 
 /// How a source answered the last time.
 #[derive(Clone, Debug, Serialize, ToSchema)]
-pub struct SourceStatus {
+pub(crate) struct SourceStatus {
     /// Its address; `pushed` for what Envoys push, `filter` for what their filters report.
     pub url: String,
     /// The number of Envoys whose counters it has.

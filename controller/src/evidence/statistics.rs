@@ -11,12 +11,12 @@ mod envoy_set;
 mod envoy_stats;
 mod poller;
 mod promql;
-pub mod pushed;
+pub(crate) mod pushed;
 mod samples;
 pub(crate) mod scrape;
 mod sources;
 
-pub use envoy_stats::pushed_filter;
+pub(crate) use envoy_stats::pushed_filter;
 pub(crate) use envoy_stats::{ClusterReader, Statistic};
 pub(crate) use samples::ClusterSamples;
 pub(super) use samples::{ReleaseStatistics, envoys_serving};

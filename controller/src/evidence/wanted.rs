@@ -38,7 +38,7 @@ pub(crate) fn wanted_statistics(policy: &Policy) -> ScrapeRequest {
 }
 
 /// The clusters that serve versions, each with these versions: they have breakers.
-pub fn serving_clusters(policy: &Policy) -> BTreeMap<String, Vec<String>> {
+pub(crate) fn serving_clusters(policy: &Policy) -> BTreeMap<String, Vec<String>> {
     let mut clusters: BTreeMap<String, Vec<String>> = BTreeMap::new();
     for (service, version, cluster) in policy.serving() {
         let versions = clusters.entry(cluster.to_owned()).or_default();

@@ -128,7 +128,7 @@ impl Pruning {
             || census.most_facts >= ExperimentStore::MAX_FACTS;
         match self {
             Self::Strays(age, factor) if census.strays > units.saturating_mul(factor) => {
-                store.delete_strays_until(run, study.now.before(age), study.reading().ended_ms)?
+                store.delete_strays(run, study.now.before(age), study.reading().ended_ms)?
             }
             Self::HeavyUnits if has_heavy_units => store.trim(run, per_unit)?,
             Self::Sample if halvings > 0 => {

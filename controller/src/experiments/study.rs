@@ -94,12 +94,12 @@ impl Study<'_> {
     }
 
     pub(super) fn reading(&self) -> Reading {
-        let mut reading = Reading::default();
-        reading.now_ms = Some(self.now.unix_millis());
-        reading.ended_ms = self.ended().map(Moment::unix_millis);
-        reading.login_can_exit =
-            self.spec.reassigns_at_login() && self.coverage().is_some_and(|share| share < 1.0);
-        reading
+        Reading {
+            now_ms: Some(self.now.unix_millis()),
+            ended_ms: self.ended().map(Moment::unix_millis),
+            login_can_exit: self.spec.reassigns_at_login()
+                && self.coverage().is_some_and(|share| share < 1.0),
+        }
     }
 
     pub(super) fn planned_end(&self) -> Option<Moment> {

@@ -29,7 +29,7 @@ const PATIENCE: Duration = Duration::from_millis(100);
 const OPEN_LIMIT: Duration = Duration::from_secs(3);
 
 /// Watches the directories of the files that were read.
-pub struct Watch {
+pub(crate) struct Watch {
     watcher: Option<RecommendedWatcher>,
     signal: Arc<Signal>,
     directories: BTreeMap<PathBuf, Identity>,
@@ -37,7 +37,7 @@ pub struct Watch {
 
 /// What a notification was about.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Hint {
+pub(crate) enum Hint {
     /// A file was written or replaced. Its metadata may look unchanged, because the clocks of file systems
     /// are coarse.
     Written,
@@ -74,7 +74,7 @@ impl Default for Watch {
 impl Watch {
     /// Watches these files and no others. Call it again from time to time, for directories that appeared or
     /// were replaced; it is cheap when nothing changed.
-    pub fn follow(&mut self, inventory: &Inventory) {
+    pub(crate) fn follow(&mut self, inventory: &Inventory) {
         let files: BTreeSet<PathBuf> = inventory.paths().flat_map(names).collect();
         let wanted: BTreeMap<PathBuf, Identity> = files
             .iter()
@@ -109,12 +109,12 @@ impl Watch {
     }
 
     /// Whether a file is open for writing, so that reading it may give half of the content.
-    pub fn is_being_written(&self) -> bool {
+    pub(crate) fn is_being_written(&self) -> bool {
         self.signal.open_until().is_some()
     }
 
     /// Waits until a change is over and all files are closed. Cancelling a call loses no write.
-    pub async fn changed(&self) -> Hint {
+    pub(crate) async fn changed(&self) -> Hint {
         // A cancelled call may have seen a write already.
         if !self.signal.written.load(Ordering::Acquire) {
             self.signal.happened.notified().await;

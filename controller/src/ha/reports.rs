@@ -38,7 +38,7 @@ const PLACES: usize = 8;
 static UNREADABLE: LogLimit = LogLimit::new();
 
 /// Reports to the leader, or takes the reports of others.
-pub struct Reports {
+pub(crate) struct Reports {
     /// Has the reports.
     pub store: Arc<StoreAccess>,
     /// Knows which statistics the policy needs.
@@ -72,7 +72,7 @@ struct Known {
 
 impl Reports {
     /// Works until `stop` becomes true. One controller alone has nobody to tell.
-    pub async fn run(self, mut stop: watch::Receiver<bool>) {
+    pub(crate) async fn run(self, mut stop: watch::Receiver<bool>) {
         if !self.store.is_shared() {
             return;
         }

@@ -25,7 +25,7 @@ pub(crate) fn admin_endpoint(admin: &Url, endpoint: &str) -> Url {
 }
 
 /// The URL without user, password, query and fragment, each of which may be a secret.
-pub fn shown(url: &Url) -> String {
+pub(crate) fn shown(url: &Url) -> String {
     let mut url = url.clone();
     // These fail only for URLs without a host.
     let _ = url.set_password(None);
@@ -36,7 +36,7 @@ pub fn shown(url: &Url) -> String {
 }
 
 /// Scheme, host and port. The path of a webhook is often the secret that allows posting to it.
-pub fn origin(url: &Url) -> String {
+pub(crate) fn origin(url: &Url) -> String {
     let (scheme, host) = (url.scheme(), url.host_str().unwrap_or_default());
     match url.port() {
         Some(port) => format!("{scheme}://{host}:{port}"),

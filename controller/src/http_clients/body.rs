@@ -11,7 +11,7 @@ const EXCERPT: usize = 300;
 
 /// Why there is no body.
 #[derive(Debug, thiserror::Error)]
-pub enum BodyError {
+pub(crate) enum BodyError {
     /// There was no answer, or it broke off or came too late.
     #[error("no response: {}", cause(.0))]
     Http(#[source] reqwest::Error),
@@ -40,7 +40,7 @@ impl From<reqwest::Error> for BodyError {
 ///
 /// # Errors
 /// When there is no answer, or another one.
-pub async fn send(request: RequestBuilder) -> Result<Response, BodyError> {
+pub(crate) async fn send(request: RequestBuilder) -> Result<Response, BodyError> {
     let response = request.send().await?;
     match response.status() {
         status if status.is_success() => Ok(response),
@@ -52,7 +52,7 @@ pub async fn send(request: RequestBuilder) -> Result<Response, BodyError> {
 ///
 /// # Errors
 /// As [`send`] and [`body`].
-pub async fn get(client: &Client, url: Url, limit: usize) -> Result<Vec<u8>, BodyError> {
+pub(crate) async fn get(client: &Client, url: Url, limit: usize) -> Result<Vec<u8>, BodyError> {
     body(send(client.get(url)).await?, limit).await
 }
 
@@ -60,7 +60,7 @@ pub async fn get(client: &Client, url: Url, limit: usize) -> Result<Vec<u8>, Bod
 ///
 /// # Errors
 /// When it is larger or breaks off.
-pub async fn body(mut response: Response, limit: usize) -> Result<Vec<u8>, BodyError> {
+pub(crate) async fn body(mut response: Response, limit: usize) -> Result<Vec<u8>, BodyError> {
     let mut body = Vec::new();
     while let Some(part) = response.chunk().await? {
         if body.len() + part.len() > limit {

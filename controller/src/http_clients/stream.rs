@@ -18,7 +18,7 @@ const WAITING: usize = 16;
 ///
 /// # Errors
 /// When the body has more than `limit` bytes, a line is too long or cut off, or `take` fails.
-pub async fn lines<E: From<BodyError>>(
+pub(crate) async fn lines<E: From<BodyError>>(
     mut response: Response,
     limit: usize,
     mut take: impl FnMut(&[u8]) -> Result<(), E>,
@@ -48,7 +48,7 @@ pub async fn lines<E: From<BodyError>>(
 ///
 /// # Errors
 /// When the body has more than `limit` bytes or breaks off.
-pub async fn parsed<T: Send + 'static>(
+pub(crate) async fn parsed<T: Send + 'static>(
     mut response: Response,
     limit: usize,
     parse: impl FnOnce(BodyReader) -> T + Send + 'static,
@@ -72,7 +72,7 @@ pub async fn parsed<T: Send + 'static>(
 }
 
 /// A body that is still arriving.
-pub struct BodyReader {
+pub(crate) struct BodyReader {
     parts: mpsc::Receiver<Bytes>,
     rest: Bytes,
 }

@@ -22,7 +22,7 @@ const LONGEST_WAIT: Duration = Duration::from_secs(2);
 const AT_ONCE: usize = 8;
 
 /// Asks the API server.
-pub struct Rbac {
+pub(crate) struct Rbac {
     client: Client,
     publisher: Arc<Publisher>,
     turns: Semaphore,

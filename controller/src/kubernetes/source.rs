@@ -196,13 +196,14 @@ impl ReleaseSource {
         self.reconciled.send_replace(None);
         self.term = wanted.map(|reloads| {
             let (sender, objects) = watch::channel(Objects::default());
-            let mut subscribers = Subscribers::default();
-            subscribers.documents = Some(sender);
-            subscribers.routing = self.inspector.as_deref().map(Inspector::subscribe);
-            let (sender, workloads) = watch::channel(MeshObjects::default());
-            if self.settings.has_workloads() {
-                subscribers.workloads = Some((self.settings.clone(), sender));
-            }
+            let (workload_sender, workloads) = watch::channel(MeshObjects::default());
+            let has_workloads = self.settings.has_workloads();
+            let subscribers = Subscribers {
+                documents: Some(sender),
+                routing: self.inspector.as_deref().map(Inspector::subscribe),
+                workloads: has_workloads.then(|| (self.settings.clone(), workload_sender)),
+                directory: None,
+            };
             let watches = self.client.clone().mirror(subscribers);
             let mesh = self.inspector.clone().map(Inspector::run);
             let watches = join(watches, OptionFuture::from(mesh)).map(drop);

@@ -11,7 +11,7 @@ const CAPACITY: usize = 1024;
 
 /// Something that happened.
 #[derive(Clone, Debug)]
-pub struct BusEvent {
+pub(crate) struct BusEvent {
     /// The kind: `breaker`, `takeover`, `recording`, or that of a history entry.
     pub kind: String,
     /// What happened. It contains the kind too, for receivers of webhooks; a recording does not.
@@ -23,7 +23,7 @@ pub struct BusEvent {
 
 /// Both channels.
 #[derive(Clone, Debug)]
-pub struct EventBus {
+pub(crate) struct EventBus {
     events: Sender<Arc<BusEvent>>,
     recording: Sender<Arc<BusEvent>>,
 }
@@ -50,12 +50,7 @@ impl BusEvent {
         Self::new("recording", data)
     }
 
-    /// `data` as JSON.
-    pub fn text(&self) -> &str {
-        self.rendered(Value::to_string)
-    }
-
-    /// The first call renders it, however many thousand clients get it.
+    /// `data` as text. The first call renders it, however many thousand clients get it.
     pub(crate) fn rendered(&self, render: fn(&Value) -> String) -> &str {
         self.text.get_or_init(|| render(&self.data))
     }
@@ -90,12 +85,12 @@ impl EventBus {
     }
 
     /// Everything but the recording, from now on.
-    pub fn subscribe(&self) -> Receiver<Arc<BusEvent>> {
+    pub(crate) fn subscribe(&self) -> Receiver<Arc<BusEvent>> {
         self.events.subscribe()
     }
 
     /// The recording, from now on.
-    pub fn subscribe_recording(&self) -> Receiver<Arc<BusEvent>> {
+    pub(crate) fn subscribe_recording(&self) -> Receiver<Arc<BusEvent>> {
         self.recording.subscribe()
     }
 

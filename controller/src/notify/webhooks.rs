@@ -37,7 +37,7 @@ static REFUSED: LogLimit = LogLimit::new();
 
 /// A webhook.
 #[derive(Clone)]
-pub struct Webhook {
+pub(crate) struct Webhook {
     sink: Arc<dyn Sink>,
     presentation: Presentation,
     client: Client,
@@ -51,7 +51,7 @@ pub struct Webhook {
 /// # Errors
 /// When a URL is neither `http` nor `https`, the secret cannot be read or is too short, or the HTTP client
 /// cannot be built.
-pub fn webhooks(
+pub(crate) fn webhooks(
     clients: &Clients,
     urls: &[Url],
     secret: Option<&Path>,
@@ -67,19 +67,10 @@ pub fn webhooks(
     )
 }
 
-/// The incoming webhooks of Slack at `urls`.
+/// The incoming webhooks of Slack, each with what it is told.
 ///
 /// # Errors
 /// When a URL is neither `http` nor `https`, or the HTTP client cannot be built.
-pub fn slack_webhooks(
-    clients: &Clients,
-    urls: &[Url],
-    metrics: &Arc<Metrics>,
-) -> anyhow::Result<Vec<Webhook>> {
-    build(clients, urls, None, Arc::new(Channel::default()), metrics)
-}
-
-/// The same, each with what it is told.
 pub(crate) fn slack_channels(
     clients: &Clients,
     channels: Vec<(Url, Channel)>,
@@ -127,20 +118,24 @@ fn build(
 impl Webhook {
     /// Renders events with this function. Messages for Slack stay as they are.
     #[must_use]
-    pub fn rendering(mut self, render: fn(&Value) -> String) -> Self {
+    pub(crate) fn rendering(mut self, render: fn(&Value) -> String) -> Self {
         self.presentation.render = render;
         self
     }
 
     /// Links messages for Slack to the console at this address.
     #[must_use]
-    pub fn linking(mut self, console: Option<&Url>) -> Self {
+    pub(crate) fn linking(mut self, console: Option<&Url>) -> Self {
         self.presentation.console = console.cloned();
         self
     }
 
     /// Sends the events one after the other until `stop` becomes true.
-    pub async fn run(self, mut events: Receiver<Arc<BusEvent>>, mut stop: watch::Receiver<bool>) {
+    pub(crate) async fn run(
+        self,
+        mut events: Receiver<Arc<BusEvent>>,
+        mut stop: watch::Receiver<bool>,
+    ) {
         let work = async {
             loop {
                 match events.recv().await {

@@ -11,7 +11,7 @@ use crate::store::{OverrideEntry, PolicyFile};
 
 /// The active policy and what holds under it.
 #[derive(Clone)]
-pub struct ActivePolicy {
+pub(crate) struct ActivePolicy {
     /// The compiled policy.
     pub compiled: Arc<Compiled>,
     /// Its revision.

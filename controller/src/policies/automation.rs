@@ -8,10 +8,10 @@ use ombre_release::machine::{MovePolicy, MovedBy, Phase, Ramp, Retry, ShadowStep
 use ombre_release::settings::Terms;
 
 /// Without `degrade`.
-pub const NOTHING: &str = "manual promotion and rollback, because there is no `degrade`";
+pub(crate) const NOTHING: &str = "manual promotion and rollback, because there is no `degrade`";
 
 /// What happens to this release without a person, after what people did with it.
-pub fn by_itself_now(member: &Member) -> String {
+pub(crate) fn by_itself_now(member: &Member) -> String {
     let (release, ramp) = (&member.release, member.spec.rules.ramp);
     let is_partial = |share| share > Share::ZERO && share < Share::FULL;
     let sentence = match release.phase {
@@ -52,7 +52,7 @@ fn without_share(spec: &ReleaseSpec, terms: Terms) -> String {
 }
 
 /// What happens without a person.
-pub fn by_itself(spec: &ReleaseSpec) -> String {
+pub(crate) fn by_itself(spec: &ReleaseSpec) -> String {
     let rules = &spec.rules;
     match rules.ramp == Ramp::Automatic && rules.weight == Share::ZERO && rules.shadow.is_none() {
         true => parked(spec),

@@ -19,7 +19,7 @@ use xxhash_rust::xxh64::xxh64;
 use crate::files::Reader;
 
 /// A valid policy, ready to be published.
-pub struct Compiled {
+pub(crate) struct Compiled {
     /// The validated policy.
     pub policy: Policy,
     /// The plan that filters run.
@@ -36,7 +36,7 @@ pub struct Compiled {
 
 /// Who decides what holds between two policies.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Deciders {
+pub(crate) struct Deciders {
     /// The releases, by service.
     pub releases: BTreeMap<String, CandidateDecision>,
     /// What people decided beside them.
@@ -51,7 +51,7 @@ pub struct Deciders {
 
 impl Compiled {
     /// Compiles a loaded policy. `previous` are the slots of the policy before it.
-    pub fn new(loaded: Loaded, previous: &SlotTables) -> Self {
+    pub(crate) fn new(loaded: Loaded, previous: &SlotTables) -> Self {
         Self::planned(loaded.policy, loaded.warnings, previous)
     }
 
@@ -75,7 +75,7 @@ impl Compiled {
     }
 
     /// An experiment of a service.
-    pub fn experiment(&self, service: &str, name: &str) -> Option<&ExperimentSpec> {
+    pub(crate) fn experiment(&self, service: &str, name: &str) -> Option<&ExperimentSpec> {
         self.experiments_of(service).find(|it| it.name == name)
     }
 
@@ -102,14 +102,14 @@ impl Compiled {
     ///
     /// # Errors
     /// Every problem of the files.
-    pub fn from_files(paths: &[PathBuf], previous: &SlotTables) -> Result<Self, Problems> {
+    pub(crate) fn from_files(paths: &[PathBuf], previous: &SlotTables) -> Result<Self, Problems> {
         let reader = Reader::default();
         let sources: Vec<SourceFile> = reader.policies(paths)?;
         Ok(Self::new(load(&sources, &reader)?, previous))
     }
 
     /// What holds under this policy.
-    pub fn decide(&self, deciders: &Deciders, now: Moment) -> decisions::Compiled {
+    pub(crate) fn decide(&self, deciders: &Deciders, now: Moment) -> decisions::Compiled {
         let Deciders {
             releases,
             overrides,
@@ -135,6 +135,6 @@ impl Compiled {
 
 /// Over the encoded plan, not the text: a comment is no reason to publish, and another release of ombre
 /// that encodes plans differently is one.
-pub fn fingerprint(plan: &Plan) -> u64 {
+pub(crate) fn fingerprint(plan: &Plan) -> u64 {
     xxh64(&plan.encode(&DecisionTable::default()), FORMAT.into())
 }

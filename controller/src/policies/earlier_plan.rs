@@ -13,7 +13,7 @@ use crate::store::{Documents, EarlierPart};
 
 /// The last policy that was published in another format, with the decisions of this moment.
 #[derive(Clone, Debug)]
-pub struct EarlierPlan {
+pub(crate) struct EarlierPlan {
     documents: EarlierDocuments,
     names: Arc<PlanNames>,
     table: DecisionTable,
@@ -22,7 +22,10 @@ pub struct EarlierPlan {
 impl EarlierPlan {
     /// The plan in stored documents. `None` when they have the format of this release, or one that it cannot write
     /// decisions in. `names` are used where the documents have none.
-    pub fn of(stored: &Documents, names: impl FnOnce() -> Option<PlanNames>) -> Option<Self> {
+    pub(crate) fn of(
+        stored: &Documents,
+        names: impl FnOnce() -> Option<PlanNames>,
+    ) -> Option<Self> {
         let format = format_of(&stored.policy)?;
         if format == FORMAT || format < EARLIEST {
             return None;
@@ -46,7 +49,7 @@ impl EarlierPlan {
 
     /// The same plan with the decisions under `policy`, which are published under this revision.
     #[must_use]
-    pub fn decided(&self, decided: &Decisions, policy: &Policy, revision: Revision) -> Self {
+    pub(crate) fn decided(&self, decided: &Decisions, policy: &Policy, revision: Revision) -> Self {
         let table = self.names.table(decided, policy, &self.table);
         let EarlierDocuments { format, policy, .. } = self.documents.clone();
         let body = table.encode();
@@ -65,7 +68,7 @@ impl EarlierPlan {
     /// The same plan under another revision, for filters that have a newer one from a state that was lost. The decisions
     /// have to be made anew.
     #[must_use]
-    pub fn renumbered(mut self, revision: Revision) -> Self {
+    pub(crate) fn renumbered(mut self, revision: Revision) -> Self {
         let EarlierDocuments { format, policy, .. } = &mut self.documents;
         if let Ok(document) = open_as(*format, &policy.bytes) {
             let bytes = seal_as(*format, Kind::Policy, revision, revision, document.body).into();
@@ -75,12 +78,12 @@ impl EarlierPlan {
     }
 
     /// What filters get.
-    pub const fn documents(&self) -> &EarlierDocuments {
+    pub(crate) const fn documents(&self) -> &EarlierDocuments {
         &self.documents
     }
 
     /// What a restart needs.
-    pub fn stored(&self) -> EarlierPart<'_> {
+    pub(crate) fn stored(&self) -> EarlierPart<'_> {
         EarlierPart {
             policy: &self.documents.policy.bytes,
             names: &self.names,

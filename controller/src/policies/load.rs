@@ -4,7 +4,6 @@
 mod proposals;
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
@@ -28,7 +27,7 @@ const INTERVAL: Duration = Duration::from_secs(2);
 static UNSTORED: LogLimit = LogLimit::new();
 
 /// Checks a policy against the Envoys before it is published.
-pub trait PolicyCheck: Send + Sync + 'static {
+pub(crate) trait PolicyCheck: Send + Sync + 'static {
     /// Whether the policy can be published. A refused one is checked again later.
     ///
     /// # Errors
@@ -37,7 +36,7 @@ pub trait PolicyCheck: Send + Sync + 'static {
 }
 
 /// Loads the policies of one controller.
-pub struct Loader<C, S = FileSource> {
+pub(crate) struct Loader<C, S = FileSource> {
     source: S,
     set: PolicySet,
     publisher: Arc<Publisher>,
@@ -51,23 +50,9 @@ pub struct Loader<C, S = FileSource> {
     reloads: u32,
 }
 
-impl<C: PolicyCheck> Loader<C> {
-    /// A loader of these files and directories.
-    pub fn new(
-        paths: Vec<PathBuf>,
-        set: PolicySet,
-        publisher: Arc<Publisher>,
-        metrics: Arc<Metrics>,
-        check: C,
-    ) -> Self {
-        let source = FileSource::new(paths, Arc::clone(&publisher));
-        Self::with_source(source, set, publisher, metrics, check)
-    }
-}
-
 impl<C: PolicyCheck, S: PolicySource> Loader<C, S> {
     /// A loader that has read nothing yet.
-    pub const fn with_source(
+    pub(crate) const fn new(
         source: S,
         set: PolicySet,
         publisher: Arc<Publisher>,
@@ -88,7 +73,7 @@ impl<C: PolicyCheck, S: PolicySource> Loader<C, S> {
 
     /// Loads now and whenever the files change, until `stop` becomes true. A policy that is being published
     /// is published whole.
-    pub async fn run(self, mut stop: watch::Receiver<bool>) {
+    pub(crate) async fn run(self, mut stop: watch::Receiver<bool>) {
         tokio::select! {
             () = self.work() => {}
             _ = stop.wait_for(|stop| *stop) => {}

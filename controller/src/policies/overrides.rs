@@ -12,12 +12,12 @@ use crate::store::{NewEntry, OverrideEntry};
 use crate::timestamp::short;
 
 /// What an override of all services has in place of a name.
-pub const FLEET: &str = "*";
+pub(crate) const FLEET: &str = "*";
 /// No release goes forward, of any service.
 const BLACKOUT: &str = "blackout";
 
 /// The overrides of these entries. An entry that this release cannot read has no effect.
-pub fn of(entries: &[OverrideEntry]) -> Overrides {
+pub(crate) fn of(entries: &[OverrideEntry]) -> Overrides {
     let mut services: BTreeMap<&str, BTreeMap<&str, BTreeMap<&str, &Value>>> = BTreeMap::new();
     let of_services = entries.iter().filter(|entry| entry.service != FLEET);
     for entry in of_services {
@@ -33,7 +33,7 @@ pub fn of(entries: &[OverrideEntry]) -> Overrides {
 }
 
 /// The blackout that holds now, if there is one.
-pub fn blackout(entries: &[OverrideEntry], now: Moment) -> Option<&OverrideEntry> {
+pub(crate) fn blackout(entries: &[OverrideEntry], now: Moment) -> Option<&OverrideEntry> {
     let mut entries = entries.iter();
     entries.find(|entry| is_blackout(entry) && holds(entry, now))
 }
@@ -43,7 +43,7 @@ fn is_blackout(entry: &OverrideEntry) -> bool {
 }
 
 /// The entries of these overrides. One that was there before keeps who set it.
-pub fn entries(
+pub(crate) fn entries(
     overrides: &Overrides,
     before: &[OverrideEntry],
     (actor, reason, now): (&str, &str, Moment),
@@ -77,7 +77,7 @@ pub fn entries(
 }
 
 /// What the history keeps of a change: one entry for each override that was set, changed or ended, by service.
-pub fn changes(
+pub(crate) fn changes(
     before: &[OverrideEntry],
     after: &[OverrideEntry],
     (actor, reason, now): (&str, &str, Moment),
@@ -105,7 +105,7 @@ pub fn changes(
 }
 
 /// An override with who set it: `the route admin is off (ann at ..: maintenance)`.
-pub fn sentence(entry: &OverrideEntry, without_effect: &[Problem]) -> String {
+pub(crate) fn sentence(entry: &OverrideEntry, without_effect: &[Problem]) -> String {
     let OverrideEntry {
         service,
         field,
@@ -122,7 +122,7 @@ pub fn sentence(entry: &OverrideEntry, without_effect: &[Problem]) -> String {
 }
 
 /// What an override does, or would do.
-pub fn sentence_in_force(has_effect: bool, sentence: String) -> String {
+pub(crate) fn sentence_in_force(has_effect: bool, sentence: String) -> String {
     match has_effect {
         true => sentence,
         false => format!("currently inactive: {sentence}"),
@@ -130,23 +130,23 @@ pub fn sentence_in_force(has_effect: bool, sentence: String) -> String {
 }
 
 /// Where `without_effect` has an override.
-pub fn place(service: &str, field: &str, name: &str) -> String {
+pub(crate) fn place(service: &str, field: &str, name: &str) -> String {
     format!("services.{service}.{field}.{name}")
 }
 
 /// Whether an override has not ended by itself.
-pub fn holds(entry: &OverrideEntry, now: Moment) -> bool {
+pub(crate) fn holds(entry: &OverrideEntry, now: Moment) -> bool {
     until(&entry.value).is_none_or(|until| now < until)
 }
 
 /// When an override with this value ends by itself.
-pub fn until(value: &Value) -> Option<Moment> {
+pub(crate) fn until(value: &Value) -> Option<Moment> {
     let until = value.get("until").and_then(Value::as_u64);
     until.map(Moment::from_unix_millis)
 }
 
 /// What an override does; one without a value has been ended.
-pub fn sentence_of(field: &str, name: &str, value: &Value) -> String {
+pub(crate) fn sentence_of(field: &str, name: &str, value: &Value) -> String {
     let end = until(value).map(|until| format!(" until {}", short(until)));
     let end = end.unwrap_or_default();
     match (field, value) {
@@ -167,7 +167,7 @@ pub fn sentence_of(field: &str, name: &str, value: &Value) -> String {
 
 /// What an entry is about.
 /// Service, field and name, which identify an override.
-pub fn key(entry: &OverrideEntry) -> [&str; 3] {
+pub(crate) fn key(entry: &OverrideEntry) -> [&str; 3] {
     [&entry.service, &entry.field, &entry.name]
 }
 

@@ -24,11 +24,11 @@ use super::hosts::KnownHosts;
 use crate::files::StoredFiles;
 use crate::schemas;
 use crate::store::{PolicyFile, StoredRelease};
-pub use release::{ReleaseChange, ReleaseEffect};
+pub(crate) use release::{ReleaseChange, ReleaseEffect};
 pub(super) use text::Moved;
 
 /// What is in force.
-pub struct InForce<'a> {
+pub(crate) struct InForce<'a> {
     /// The files of the policy.
     pub files: &'a [PolicyFile],
     /// The policy.
@@ -58,7 +58,7 @@ impl<'a> InForce<'a> {
 
 /// What policy files would change.
 #[derive(Clone, Debug, Serialize, ToSchema)]
-pub struct Preview {
+pub(crate) struct Preview {
     /// Whether anything changes.
     pub changes: bool,
     /// The services that change.
@@ -75,7 +75,7 @@ pub struct Preview {
 
 /// What changes in a service.
 #[derive(Clone, Debug, Serialize, ToSchema)]
-pub struct ServicePreview {
+pub(crate) struct ServicePreview {
     /// Its fields and its users.
     #[serde(flatten)]
     #[schema(value_type = schemas::ServiceChange)]
@@ -90,7 +90,7 @@ pub struct ServicePreview {
 ///
 /// # Errors
 /// The problems for which the controller would refuse the files.
-pub fn preview(
+pub(crate) fn preview(
     in_force: &InForce<'_>,
     given: &[PolicyFile],
     now: Moment,

@@ -21,11 +21,11 @@ const RETRY_AFTER: u32 = 1;
 
 /// The services with a sync log: the number of each in the plan, and how many versions it has.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct SyncedServices(Vec<(usize, usize)>);
+pub(crate) struct SyncedServices(Vec<(usize, usize)>);
 
 /// What a controller in doubt has for an Envoy without a policy.
 #[derive(Clone, Debug)]
-pub enum FirstPolicy {
+pub(crate) enum FirstPolicy {
     /// Nothing that is safe.
     Unknown,
     /// The published policy, because no service has a sync log.
@@ -36,7 +36,7 @@ pub enum FirstPolicy {
 
 /// Makes the provisional policy when the first Envoy needs it.
 #[derive(Debug)]
-pub struct ProvisionalPolicy {
+pub(crate) struct ProvisionalPolicy {
     path: PathBuf,
     cache: Mutex<Cache>,
 }
@@ -51,7 +51,7 @@ struct Cache {
 
 impl SyncedServices {
     /// Those of a policy.
-    pub fn of(policy: &Policy) -> Self {
+    pub(crate) fn of(policy: &Policy) -> Self {
         let releases = policy.planned_releases();
         let has_log = |name: &str| releases.get(name).is_some_and(|it| it.rules.sync_log);
         let services = policy.services().enumerate();
@@ -64,7 +64,7 @@ impl SyncedServices {
     }
 
     /// These decisions with writes refused to all versions of the services.
-    pub fn refuse_writes(&self, mut table: DecisionTable) -> DecisionTable {
+    pub(crate) fn refuse_writes(&self, mut table: DecisionTable) -> DecisionTable {
         let freeze = |version| Freeze {
             version,
             retry_after: RETRY_AFTER,
@@ -83,7 +83,7 @@ impl SyncedServices {
 
 impl ProvisionalPolicy {
     /// With what the last run has left in the state directory.
-    pub fn new(dir: &Path) -> Self {
+    pub(crate) fn new(dir: &Path) -> Self {
         let path = dir.join(FILE);
         let synced = serde_json::from_slice(&fs::read(&path).unwrap_or_default()).ok();
         let cache = Mutex::new(Cache { synced, made: None });
@@ -91,7 +91,7 @@ impl ProvisionalPolicy {
     }
 
     /// Notes the policy that is published. Blocks.
-    pub fn follow(&self, revision: Revision, policy: &Policy) {
+    pub(crate) fn follow(&self, revision: Revision, policy: &Policy) {
         let synced = Some((revision, SyncedServices::of(policy)));
         if self.cache.lock().synced == synced {
             return;
@@ -104,7 +104,7 @@ impl ProvisionalPolicy {
     }
 
     /// What an Envoy gets of these documents.
-    pub fn first(&self, documents: &PublishedDocuments) -> FirstPolicy {
+    pub(crate) fn first(&self, documents: &PublishedDocuments) -> FirstPolicy {
         let published = documents.subscribe(Kind::Policy).borrow().clone();
         let first = published.and_then(|published| self.cache.lock().first(published));
         first.unwrap_or(FirstPolicy::Unknown)

@@ -2,7 +2,6 @@
 //! only then published. Blocking: call it off the async threads.
 
 mod commit;
-mod compat;
 mod edits;
 mod follow;
 mod intervene;
@@ -28,7 +27,7 @@ use tokio::sync::watch;
 use tokio::task::spawn_blocking;
 use tracing::error;
 
-pub use super::active::ActivePolicy;
+pub(crate) use super::active::ActivePolicy;
 use super::compiled::{Compiled, Deciders};
 use super::earlier_plan::EarlierPlan;
 use super::hosts::KnownHosts;
@@ -43,11 +42,11 @@ use commit::{Change, OverridesChange};
 pub(crate) use intervene::InterveneError;
 use limited::LimitedPlans;
 use raise::Raises;
-pub use raise::RecoverError;
-pub use status::{PublisherStatus, RejectedFile};
+pub(crate) use raise::RecoverError;
+pub(crate) use status::{PublisherStatus, RejectedFile};
 
 /// Publishes documents, and knows what is published.
-pub struct Publisher {
+pub(crate) struct Publisher {
     store: Arc<StoreAccess>,
     documents: Arc<PublishedDocuments>,
     provisional: ProvisionalPolicy,
@@ -79,7 +78,7 @@ struct State {
 
 /// What a policy changed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum PublishOutcome {
+pub(crate) enum PublishOutcome {
     /// Filters get it under a new revision.
     Published(Revision),
     /// Filters cannot tell it from the one before and get nothing.
@@ -90,7 +89,7 @@ pub enum PublishOutcome {
 
 /// Why overrides were not changed.
 #[derive(Debug, thiserror::Error)]
-pub enum OverridesError {
+pub(crate) enum OverridesError {
     /// There is no policy yet that they could be checked against.
     #[error("there is no valid policy yet")]
     NoPolicy,
@@ -104,7 +103,7 @@ pub enum OverridesError {
 
 impl Publisher {
     /// A publisher that has published nothing.
-    pub fn new(store: Arc<StoreAccess>, metrics: Arc<Metrics>) -> Self {
+    pub(crate) fn new(store: Arc<StoreAccess>, metrics: Arc<Metrics>) -> Self {
         Self {
             provisional: ProvisionalPolicy::new(store.dir()),
             store,
@@ -121,22 +120,22 @@ impl Publisher {
     }
 
     /// The documents for the filters.
-    pub const fn documents(&self) -> &Arc<PublishedDocuments> {
+    pub(crate) const fn documents(&self) -> &Arc<PublishedDocuments> {
         &self.documents
     }
 
     /// What an Envoy without a policy gets while another controller may know more.
-    pub fn first_policy(&self) -> FirstPolicy {
+    pub(crate) fn first_policy(&self) -> FirstPolicy {
         self.provisional.first(&self.documents)
     }
 
     /// What is active now.
-    pub fn status(&self) -> PublisherStatus {
+    pub(crate) fn status(&self) -> PublisherStatus {
         self.status.read().clone()
     }
 
     /// Wakes when the status changes.
-    pub fn changes(&self) -> watch::Receiver<()> {
+    pub(crate) fn changes(&self) -> watch::Receiver<()> {
         self.changes.subscribe()
     }
 
@@ -151,7 +150,7 @@ impl Publisher {
     }
 
     /// The slots from which the next policy is planned.
-    pub fn slots(&self) -> SlotTables {
+    pub(crate) fn slots(&self) -> SlotTables {
         self.state.lock().slots.clone()
     }
 
@@ -172,12 +171,12 @@ impl Publisher {
     }
 
     /// Whether other controllers have the same store, and their own policy files.
-    pub fn is_shared(&self) -> bool {
+    pub(crate) fn is_shared(&self) -> bool {
         self.store.is_shared()
     }
 
     /// Since when a version of a policy file was in force last, if it ever was. Blocks.
-    pub fn policy_version(&self, path: &str, hash: &str) -> Option<Moment> {
+    pub(crate) fn policy_version(&self, path: &str, hash: &str) -> Option<Moment> {
         let version = self.store.read(|store| store.policy_version(path, hash));
         version.unwrap_or_default()
     }
@@ -190,7 +189,7 @@ impl Publisher {
     }
 
     /// Whether this controller decides what is published. The others follow.
-    pub fn leads(&self) -> bool {
+    pub(crate) fn leads(&self) -> bool {
         self.store.leads()
     }
 
@@ -198,7 +197,7 @@ impl Publisher {
     ///
     /// # Errors
     /// When it cannot be stored; the policy before it stays active.
-    pub fn publish_policy(
+    pub(crate) fn publish_policy(
         &self,
         compiled: Compiled,
         files: Vec<PolicyFile>,
@@ -223,7 +222,7 @@ impl Publisher {
     }
 
     /// Notes which files are not active as they are on the disk, and why.
-    pub fn set_rejected(&self, rejected: Vec<RejectedFile>) {
+    pub(crate) fn set_rejected(&self, rejected: Vec<RejectedFile>) {
         self.change_status(|status| status.rejected = Arc::new(rejected));
     }
 
@@ -289,7 +288,7 @@ impl Publisher {
 
     /// Whether there is something to publish although no release decided anew: an override has ended, or a
     /// decision could not be stored.
-    pub fn is_due(&self) -> bool {
+    pub(crate) fn is_due(&self) -> bool {
         let state = self.state.lock();
         let overrides = &state.deciders.overrides;
         state.is_unstored || overrides.some_end(state.decided_at, wall())
@@ -299,7 +298,7 @@ impl Publisher {
     ///
     /// # Errors
     /// When the store cannot be read.
-    pub fn has_patched(&self, key: Option<&str>) -> Result<bool, OverridesError> {
+    pub(crate) fn has_patched(&self, key: Option<&str>) -> Result<bool, OverridesError> {
         let Some(key) = key else { return Ok(false) };
         let at = self
             .store
@@ -312,7 +311,7 @@ impl Publisher {
     /// # Errors
     /// When there is no policy, when the overrides do not fit it, or when they cannot be stored. Then
     /// nothing changes.
-    pub fn patch_overrides(
+    pub(crate) fn patch_overrides(
         &self,
         patch: OverridesPatch,
         actor: &str,

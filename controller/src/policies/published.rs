@@ -19,7 +19,7 @@ const MOST_TIMES: usize = 1024;
 
 /// A document in the format of the filter.
 #[derive(Clone, Debug)]
-pub struct PublishedDocument {
+pub(crate) struct PublishedDocument {
     /// The revision in its envelope.
     pub revision: Revision,
     /// The envelope and the body.
@@ -27,7 +27,7 @@ pub struct PublishedDocument {
 }
 
 /// Both documents of one moment.
-pub struct SealedPair {
+pub(crate) struct SealedPair {
     /// The policy, with the decisions inside.
     pub policy: PublishedDocument,
     /// The decisions alone.
@@ -37,7 +37,7 @@ pub struct SealedPair {
 /// What filters of the last release with another format get: the last policy of that release, and the decisions of this
 /// moment for it. The decisions have the revision of the current ones, so that both count as the same for a release.
 #[derive(Clone, Debug)]
-pub struct EarlierDocuments {
+pub(crate) struct EarlierDocuments {
     /// Their format.
     pub format: u8,
     /// The policy, with the decisions inside that held when it was published.
@@ -49,7 +49,7 @@ pub struct EarlierDocuments {
 /// What a filter can read of what is published.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
-pub enum Readable {
+pub(crate) enum Readable {
     /// Policies and decisions.
     All,
     /// Decisions for the policy that it has. It is of another release.
@@ -60,7 +60,7 @@ pub enum Readable {
 
 /// The current documents. `None` before the first valid policy.
 #[derive(Debug, Default)]
-pub struct PublishedDocuments {
+pub(crate) struct PublishedDocuments {
     policy: History,
     decisions: History,
     earlier: RwLock<Option<EarlierDocuments>>,
@@ -97,7 +97,12 @@ impl PublishedDocument {
 
 impl SealedPair {
     /// Seals a plan and a table under the revisions of `policy` and `decisions`.
-    pub fn new(plan: &Plan, table: &DecisionTable, policy: Revision, decisions: Revision) -> Self {
+    pub(crate) fn new(
+        plan: &Plan,
+        table: &DecisionTable,
+        policy: Revision,
+        decisions: Revision,
+    ) -> Self {
         let sealed = |kind, revision, body: &[u8]| PublishedDocument {
             revision,
             bytes: seal(kind, revision, policy, body).into(),
@@ -118,7 +123,7 @@ impl SealedPair {
 
     /// Publishes both. A policy that only has newer decisions inside comes second: a filter that starts in
     /// between must not get these, and then older ones.
-    pub fn publish(self, documents: &PublishedDocuments) {
+    pub(crate) fn publish(self, documents: &PublishedDocuments) {
         let is_new_policy = documents.revision(Kind::Policy) != Some(self.policy.revision);
         let mut both = [
             (Kind::Policy, self.policy),
@@ -136,7 +141,7 @@ impl SealedPair {
 impl PublishedDocuments {
     /// Replaces a document. Subscribers are notified of a new revision: Envoys that have this one know the
     /// difference from the other document.
-    pub fn publish(&self, kind: Kind, document: PublishedDocument) {
+    pub(crate) fn publish(&self, kind: Kind, document: PublishedDocument) {
         let is_new = self.revision(kind) != Some(document.revision);
         let history = self.history(kind);
         if is_new {
@@ -154,37 +159,37 @@ impl PublishedDocuments {
 
     /// Since when there has been a newer document than the one that an Envoy runs. `None` if it runs the
     /// newest.
-    pub fn newer_since(&self, kind: Kind, run: Option<Revision>) -> Option<Instant> {
+    pub(crate) fn newer_since(&self, kind: Kind, run: Option<Revision>) -> Option<Instant> {
         let times = self.history(kind).times.lock();
         let first = times.partition_point(|(revision, _)| Some(*revision) <= run);
         times.get(first).map(|(_, since)| *since)
     }
 
     /// The current document, and all later ones.
-    pub fn subscribe(&self, kind: Kind) -> watch::Receiver<Option<PublishedDocument>> {
+    pub(crate) fn subscribe(&self, kind: Kind) -> watch::Receiver<Option<PublishedDocument>> {
         self.history(kind).newest.subscribe()
     }
 
     /// The current revision.
-    pub fn revision(&self, kind: Kind) -> Option<Revision> {
+    pub(crate) fn revision(&self, kind: Kind) -> Option<Revision> {
         let newest = &self.history(kind).newest;
         newest.borrow().as_ref().map(|document| document.revision)
     }
 
     /// Replaces what filters of another release get. Their polls wake when the current decisions are published, which
     /// come after this.
-    pub fn set_earlier(&self, documents: EarlierDocuments) {
+    pub(crate) fn set_earlier(&self, documents: EarlierDocuments) {
         *self.earlier.write() = Some(documents);
     }
 
     /// What filters of another release get.
-    pub fn earlier(&self) -> Option<EarlierDocuments> {
+    pub(crate) fn earlier(&self) -> Option<EarlierDocuments> {
         self.earlier.read().clone()
     }
 
     /// What a filter can read that says this format. Those of the release that introduced [`EarlierDocuments`], and later
     /// ones, say one; so a filter that says none is of a release before them.
-    pub fn readable(&self, format: Option<u8>) -> Readable {
+    pub(crate) fn readable(&self, format: Option<u8>) -> Readable {
         let earlier = self.earlier().map(|earlier| earlier.format);
         match format {
             Some(FORMAT) => Readable::All,
@@ -196,7 +201,7 @@ impl PublishedDocuments {
     }
 
     /// The number of pending polls.
-    pub fn waiting(&self) -> usize {
+    pub(crate) fn waiting(&self) -> usize {
         self.policy.newest.receiver_count() + self.decisions.newest.receiver_count()
     }
 

@@ -14,7 +14,7 @@ use crate::store::PolicyFile;
 
 /// Whether edits of several files become active one by one or together.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum)]
-pub enum PolicySet {
+pub(crate) enum PolicySet {
     /// Activate each valid file, even if others are invalid.
     #[default]
     Independent,
@@ -23,7 +23,7 @@ pub enum PolicySet {
 }
 
 /// What the selection chooses from.
-pub struct Candidates<'c> {
+pub(crate) struct Candidates<'c> {
     /// The newest version of each file, in their order.
     pub newest: &'c [NewestFile],
     /// Reads what the newest versions refer to.
@@ -38,7 +38,7 @@ pub struct Candidates<'c> {
 
 /// The files that become active, and why others do not.
 #[derive(Debug)]
-pub struct Selection {
+pub(crate) struct Selection {
     /// The policy; `None` when there is no valid file at all.
     pub loaded: Option<Loaded>,
     /// The versions that it was loaded from, in the order of the files.
@@ -50,7 +50,7 @@ pub struct Selection {
 impl Candidates<'_> {
     /// Chooses a version of each file.
     #[must_use]
-    pub fn select(self, set: PolicySet) -> Selection {
+    pub(crate) fn select(self, set: PolicySet) -> Selection {
         let mut choice = Choice {
             rejected: BTreeMap::new(),
             included: Includes::new(self.files),

@@ -15,10 +15,10 @@ use super::publish::PublisherStatus;
 use super::selection::{Candidates, PolicySet, Selection};
 use crate::clock::wall;
 use crate::files::NewestFile;
-pub use files::FileSource;
+pub(crate) use files::FileSource;
 
 /// A set of named policy documents that changes over time.
-pub trait PolicySource: Send + Sync + 'static {
+pub(crate) trait PolicySource: Send + Sync + 'static {
     /// Waits until the documents may have changed. Cancel safe.
     fn notified(&mut self) -> impl Future<Output = ()> + Send;
 
@@ -40,7 +40,7 @@ pub trait PolicySource: Send + Sync + 'static {
 
 /// Chooses between the newest and the last good version of each document.
 #[derive(Clone)]
-pub struct Selector {
+pub(crate) struct Selector {
     pub(super) set: PolicySet,
     pub(super) status: PublisherStatus,
     /// Problems that were found beside validation.
@@ -77,7 +77,7 @@ impl Selector {
     }
 
     /// Parses and validates. `files` resolves what the documents include. Blocks.
-    pub fn select(self, newest: &[NewestFile], files: &dyn Files) -> Selection {
+    pub(crate) fn select(self, newest: &[NewestFile], files: &dyn Files) -> Selection {
         let beside = self
             .beside
             .iter()

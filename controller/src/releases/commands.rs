@@ -15,7 +15,7 @@ use crate::timestamp::short;
 
 /// Why a command was not carried out.
 #[derive(Debug, thiserror::Error)]
-pub enum CommandError {
+pub(crate) enum CommandError {
     /// There is no such release.
     #[error("`{0}` is not a service with a `rollout` in the active policy")]
     NoRelease(String),

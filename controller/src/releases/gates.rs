@@ -32,7 +32,7 @@ const EVERY: Duration = Duration::from_millis(if cfg!(test) { 50 } else { 10_000
 
 /// Sends questions.
 #[derive(Clone, Debug)]
-pub struct GateClient {
+pub(crate) struct GateClient {
     client: Client,
     secret: Option<Secret>,
 }
@@ -78,7 +78,7 @@ impl GateClient {
     ///
     /// # Errors
     /// When the secret cannot be read or is too short, or the HTTP client cannot be built.
-    pub fn new(clients: &Clients, secret: Option<&Path>) -> anyhow::Result<Self> {
+    pub(crate) fn new(clients: &Clients, secret: Option<&Path>) -> anyhow::Result<Self> {
         Ok(Self {
             // A redirect is an answer that keeps the gate closed, and not an error that `on_error` could let pass.
             client: clients.builder().redirect(Policy::none()).build()?,

@@ -32,7 +32,7 @@ pub(crate) type Inbox = (mpsc::Sender<Message>, mpsc::Receiver<Message>);
 
 /// The API's access to the release loop.
 #[derive(Clone)]
-pub struct Handle {
+pub(crate) struct Handle {
     messages: watch::Sender<mpsc::Sender<Message>>,
     pub(super) snapshot: watch::Sender<Arc<ReleaseSnapshot>>,
     /// Everything that happens.
@@ -134,7 +134,7 @@ impl Handle {
     }
 
     /// All releases as they are now.
-    pub fn snapshot(&self) -> Arc<ReleaseSnapshot> {
+    pub(crate) fn snapshot(&self) -> Arc<ReleaseSnapshot> {
         self.snapshot.borrow().clone()
     }
 
@@ -164,12 +164,12 @@ impl Handle {
     }
 
     /// The time of the loop.
-    pub fn now(&self) -> Moment {
+    pub(crate) fn now(&self) -> Moment {
         self.clock.now()
     }
 
     /// The first line of a recording: the releases as they are now.
-    pub fn first_line(&self) -> BusEvent {
+    pub(crate) fn first_line(&self) -> BusEvent {
         let snapshot = self.snapshot();
         let releases = snapshot.services.iter().map(|view| {
             let release = RecordedRelease {
@@ -190,7 +190,7 @@ impl Handle {
     ///
     /// # Errors
     /// Why it was not carried out.
-    pub async fn command(
+    pub(crate) async fn command(
         &self,
         service: String,
         request: CommandRequest,
@@ -232,7 +232,7 @@ impl Handle {
     }
 
     /// Forwards every accepted configuration of a cluster to the loop, until there are no more.
-    pub async fn follow_clusters(self, mut accepted: broadcast::Receiver<String>) {
+    pub(crate) async fn follow_clusters(self, mut accepted: broadcast::Receiver<String>) {
         loop {
             match accepted.recv().await {
                 // A follower has no breakers.

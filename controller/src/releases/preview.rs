@@ -9,7 +9,7 @@ impl Handle {
     ///
     /// # Errors
     /// Why the command would not be carried out.
-    pub async fn preview(
+    pub(crate) async fn preview(
         &self,
         service: String,
         request: CommandRequest,

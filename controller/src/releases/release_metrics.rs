@@ -9,7 +9,7 @@ use ombre_release::samples::Ending;
 
 /// The counters of one release.
 #[derive(Clone, Debug, Default)]
-pub struct ReleaseMetrics {
+pub(crate) struct ReleaseMetrics {
     /// The candidate's share of unpinned traffic that the filters have, 0 to 1.
     pub share: f64,
     /// When its phase or share changed last.
@@ -25,7 +25,7 @@ pub struct ReleaseMetrics {
 }
 
 /// The kinds of alerts, as in the history.
-pub const ALERTS: [&str; 17] = [
+pub(crate) const ALERTS: [&str; 17] = [
     "evidence_unknown",
     "shared_fault",
     "stable_idle",

@@ -29,19 +29,19 @@ mod triggers;
 mod verdict;
 
 pub(super) use alerts::{alert, alert_in_full, asks, concerns};
-pub use commands::given;
+pub(crate) use commands::given;
 pub(super) use commands::refused;
-pub use details::{DetailView, details};
+pub(crate) use details::{DetailView, details};
 pub(super) use evidence::lacking;
 pub(super) use findings::test;
-pub use guardrails::GuardrailView;
+pub(crate) use guardrails::GuardrailView;
 pub(super) use guardrails::guardrails;
-pub use holds::HoldView;
+pub(crate) use holds::HoldView;
 pub(super) use holds::holds;
-pub use imported::{add_sentences, state_after};
+pub(crate) use imported::{add_sentences, state_after};
 pub(super) use milestones::{began, edited, gate_answered, promoted};
 pub(super) use moves::{LastMove, MoveContext};
-pub use triggers::TriggerView;
+pub(crate) use triggers::TriggerView;
 pub(super) use triggers::triggers;
 pub(super) use verdict::rule;
 

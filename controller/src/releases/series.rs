@@ -17,16 +17,16 @@ use utoipa::ToSchema;
 use crate::store::SeriesRow;
 use crate::store::access::StoreAccess;
 use point::OpenPoint;
-pub use point::Point;
+pub(crate) use point::Point;
 
 /// For how long there are fine points. A fail-back takes seconds, and a point a minute would hide its cause.
-pub const RECENT: Millis = Millis::from_secs(900);
+pub(crate) const RECENT: Millis = Millis::from_secs(900);
 const FINE: Millis = Millis::from_secs(5);
 const MINUTE: Millis = Millis::from_secs(60);
 
 /// Turns the samples of all releases into points.
 #[derive(Default)]
-pub struct SeriesRecorder {
+pub(crate) struct SeriesRecorder {
     recorded: Mutex<Recorded>,
     has_unwritten: Notify,
 }
@@ -36,7 +36,7 @@ impl std::panic::RefUnwindSafe for SeriesRecorder {}
 
 /// The lines that the policy draws into the charts of a release. A trigger that is off has none.
 #[derive(Clone, Debug, Default, Serialize, ToSchema)]
-pub struct SeriesLimits {
+pub(crate) struct SeriesLimits {
     /// The steps of the ramp, in percent.
     steps: Vec<f64>,
     /// The highest fraction of failed requests.
@@ -64,7 +64,7 @@ struct ReleaseSeries {
 
 impl SeriesRecorder {
     /// The fine points of a service, oldest first, and its limits.
-    pub fn recent(&self, service: &str) -> (Vec<Point>, SeriesLimits) {
+    pub(crate) fn recent(&self, service: &str) -> (Vec<Point>, SeriesLimits) {
         let recorded = self.recorded.lock();
         let found = recorded.releases.get(service);
         found.map_or_else(Default::default, |it| {
@@ -73,7 +73,7 @@ impl SeriesRecorder {
     }
 
     /// Stores each minute that ends, for as long as the controller runs.
-    pub async fn write(self: Arc<Self>, store: Arc<StoreAccess>) {
+    pub(crate) async fn write(self: Arc<Self>, store: Arc<StoreAccess>) {
         loop {
             self.has_unwritten.notified().await;
             let rows = std::mem::take(&mut self.recorded.lock().unwritten);

@@ -17,10 +17,10 @@ use ombre_release::settings::Terms;
 
 use super::recording::{Input, Line, RecordedRelease};
 use super::serving_clusters;
-pub use event::SimulatedEvent;
+pub(crate) use event::SimulatedEvent;
 
 /// The simulated releases of a policy.
-pub struct Simulation {
+pub(crate) struct Simulation {
     specs: BTreeMap<String, ReleaseSpec>,
     terms: BTreeMap<String, Terms>,
     fleet: Fleet,
@@ -30,7 +30,7 @@ pub struct Simulation {
 
 impl Simulation {
     /// The releases of a policy. Each begins with the recording.
-    pub fn new(policy: &Policy) -> Self {
+    pub(crate) fn new(policy: &Policy) -> Self {
         let mut fleet = Fleet::default();
         let clusters = serving_clusters(policy);
         for (cluster, change) in BreakerSet::changes(&BTreeMap::new(), &clusters) {
@@ -50,7 +50,7 @@ impl Simulation {
     }
 
     /// Notes the end of a fail-back before the simulation runs: it is waited for.
-    pub fn expect(&mut self, line: &Line) {
+    pub(crate) fn expect(&mut self, line: &Line) {
         if let Input::Event { service, event, .. } = &line.input
             && let Event::Drained { decision_id, .. }
             | Event::DrainFailed { decision_id }
@@ -61,7 +61,7 @@ impl Simulation {
     }
 
     /// Takes one line of the recording, and returns what happens.
-    pub fn take(&mut self, line: Line) -> Vec<SimulatedEvent> {
+    pub(crate) fn take(&mut self, line: Line) -> Vec<SimulatedEvent> {
         let now = line.at;
         let mut events = Vec::new();
         match line.input {

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 
-pub use ombre_api::messages::Running;
+pub(crate) use ombre_api::messages::Running;
 use ombre_plan::document::Revision;
 use ombre_plan::share::Share;
 use ombre_release::breaker::{Circuit, CircuitState};
@@ -18,7 +18,7 @@ use utoipa::ToSchema;
 use super::Engine;
 use super::release_metrics::ReleaseMetrics;
 use super::runtime::Runtime;
-pub use super::sentences::next_step::HOLDS;
+pub(crate) use super::sentences::next_step::HOLDS;
 use super::sentences::next_step::{held_by, next};
 use super::sentences::surroundings::Surroundings;
 use super::sentences::{self, GuardrailView, HoldView, TriggerView};
@@ -31,7 +31,7 @@ use crate::store::OverrideEntry;
 
 /// All releases.
 #[derive(Clone, Debug, Default, Serialize, ToSchema)]
-pub struct ReleaseSnapshot {
+pub(crate) struct ReleaseSnapshot {
     /// Whether the loop has begun. Before that, a service without a release may have one.
     pub has_begun: bool,
     /// The releases, by service.
@@ -49,7 +49,7 @@ pub struct ReleaseSnapshot {
 
 /// One release.
 #[derive(Clone, Debug, Serialize, ToSchema)]
-pub struct ServiceView {
+pub(crate) struct ServiceView {
     /// The service.
     pub service: String,
     /// The version that is being released.
@@ -122,7 +122,7 @@ pub struct ServiceView {
 
 /// The breaker of one cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
-pub struct BreakerView {
+pub(crate) struct BreakerView {
     /// Name, failure rate in parts per million over the last 10 s, and whether it is half open.
     #[serde(flatten)]
     #[schema(value_type = schemas::CircuitState)]
@@ -161,7 +161,7 @@ impl ReleaseSnapshot {
 
 impl ServiceView {
     /// What is released.
-    pub fn attempt(&self) -> Attempt {
+    pub(crate) fn attempt(&self) -> Attempt {
         Attempt {
             candidate: self.candidate.clone(),
             build_id: self.build_id.clone(),

@@ -25,7 +25,8 @@ impl Engine {
     ///
     /// # Errors
     /// When the HTTP client cannot be built.
-    pub fn new(parts: EngineParts) -> reqwest::Result<(Self, Handle)> {
+    #[cfg(test)]
+    pub(crate) fn new(parts: EngineParts) -> reqwest::Result<(Self, Handle)> {
         let handle = Handle::new(parts.clock.clone());
         Ok((Self::attach(parts, &handle, handle.open_inbox())?, handle))
     }
@@ -82,7 +83,7 @@ impl Engine {
     ///
     /// # Errors
     /// When another process uses the directory, or a later release has written it.
-    pub fn open(&mut self) -> Result<bool, StoreError> {
+    pub(crate) fn open(&mut self) -> Result<bool, StoreError> {
         let stored = self.publisher.start()?;
         Ok(stored
             .map(|stored| self.restore(&stored.releases))
@@ -90,7 +91,7 @@ impl Engine {
     }
 
     /// Runs the loop until `stop` becomes true or the lease is lost. `is_open` is what [`Engine::open`] returned.
-    pub async fn run(mut self, mut is_open: bool, mut stop: watch::Receiver<bool>) {
+    pub(crate) async fn run(mut self, mut is_open: bool, mut stop: watch::Receiver<bool>) {
         while !is_open {
             if timeout(PAUSE, stopped(&mut stop)).await.is_ok() {
                 return;

@@ -19,13 +19,13 @@ use tracing::{error, info, warn};
 
 use super::{Freshness, PostgresServer, Role, Store, StoreError, StoreSettings, Stored};
 use crate::metrics::Metrics;
-pub use ask::AskError;
+pub(crate) use ask::AskError;
 
 /// The time between two signs of life to other controllers, which take over after three seconds without one.
 const HEARTBEAT: Duration = Duration::from_secs(1);
 
 /// The store, open or not.
-pub struct StoreAccess {
+pub(crate) struct StoreAccess {
     dir: PathBuf,
     /// The database, if it is not a file in the directory.
     server: Option<PostgresServer>,
@@ -51,16 +51,17 @@ pub struct StoreAccess {
 /// Why something could not be read or stored. The message says what to do.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
-pub struct StoreUnavailable(pub String);
+pub(crate) struct StoreUnavailable(pub String);
 
 impl StoreAccess {
     /// The store in this directory, not opened yet.
-    pub fn new(dir: &Path, metrics: Arc<Metrics>) -> Self {
+    #[cfg(test)]
+    pub(crate) fn new(dir: &Path, metrics: Arc<Metrics>) -> Self {
         Self::with_settings(dir, None, StoreSettings::default(), metrics)
     }
 
     /// The store in this directory or on this server with these settings, not opened yet.
-    pub fn with_settings(
+    pub(crate) fn with_settings(
         dir: &Path,
         server: Option<PostgresServer>,
         settings: StoreSettings,
@@ -84,7 +85,7 @@ impl StoreAccess {
     }
 
     /// Opens the store and reads everything that a start needs. While another controller leads, it is open for reading.
-    pub fn open(&self) -> Result<Stored, StoreError> {
+    pub(crate) fn open(&self) -> Result<Stored, StoreError> {
         let opened = match (self.store.get(), &self.server) {
             (Some(store), _) => load(store),
             (None, Some(server)) => {
@@ -112,12 +113,12 @@ impl StoreAccess {
     }
 
     /// Whether several controllers may use the store. Then nothing is published that is not stored: another one may lead.
-    pub const fn is_shared(&self) -> bool {
+    pub(crate) const fn is_shared(&self) -> bool {
         self.server.is_some()
     }
 
     /// Whether what this controller has for Envoys is the newest. One that has not opened a shared store has nothing.
-    pub fn freshness(&self) -> Freshness {
+    pub(crate) fn freshness(&self) -> Freshness {
         match self.store.get() {
             Some(store) => store.freshness(),
             None if self.is_shared() => Freshness::Nothing,
@@ -126,7 +127,7 @@ impl StoreAccess {
     }
 
     /// Notes a revision that Envoys may have.
-    pub fn note_published(&self, revision: Revision) {
+    pub(crate) fn note_published(&self, revision: Revision) {
         self.published.fetch_max(revision.get(), Ordering::Relaxed);
         if let Some(store) = self.store.get() {
             store.note_published(revision);
@@ -134,7 +135,7 @@ impl StoreAccess {
     }
 
     /// What this controller is now.
-    pub fn role(&self) -> Role {
+    pub(crate) fn role(&self) -> Role {
         *self.role.borrow()
     }
 
@@ -147,22 +148,25 @@ impl StoreAccess {
     }
 
     /// Returns when this controller has the role.
-    pub async fn becomes(&self, role: Role) {
+    pub(crate) async fn becomes(&self, role: Role) {
         let _ = self.role.subscribe().wait_for(|now| *now == role).await;
     }
 
     /// Whether this controller decides, as far as it knows. The others follow.
-    pub fn leads(&self) -> bool {
+    pub(crate) fn leads(&self) -> bool {
         self.role().decides()
     }
 
     /// Whether this controller led last, also if it cannot write now. The others follow.
-    pub fn has_led(&self) -> bool {
+    pub(crate) fn has_led(&self) -> bool {
         self.store.get().is_some_and(Store::has_led)
     }
 
     /// Lets `publish` publish what the leader has stored since the last call. Whether that was something. Blocks.
-    pub fn follow(&self, publish: impl FnOnce(Stored) -> bool) -> Result<bool, StoreUnavailable> {
+    pub(crate) fn follow(
+        &self,
+        publish: impl FnOnce(Stored) -> bool,
+    ) -> Result<bool, StoreUnavailable> {
         let begun = self.opened()?.looked_at();
         let done = self.read(|store| store.follow(publish))?;
         if self.freshness() == Freshness::Certain {
@@ -172,7 +176,7 @@ impl StoreAccess {
     }
 
     /// Returns when this controller knows what was decided before this call, or after a while.
-    pub async fn is_up_to_date(&self) {
+    pub(crate) async fn is_up_to_date(&self) {
         self.catches_up().await;
     }
 
@@ -182,34 +186,34 @@ impl StoreAccess {
     }
 
     /// Notes that the database has all Envoys that this controller served at this time.
-    pub fn note_reported(&self, begun: Instant) {
+    pub(crate) fn note_reported(&self, begun: Instant) {
         self.reported.send_replace(Some(begun));
     }
 
     /// Waits until the database has the Envoys that are here now, and this controller has read what was decided until
     /// then. `false` when that takes too long.
-    pub async fn registers_envoys(&self) -> bool {
+    pub(crate) async fn registers_envoys(&self) -> bool {
         happens_again(&self.reported).await && happens_again(&self.followed).await
     }
 
     /// The state directory.
-    pub fn dir(&self) -> &Path {
+    pub(crate) fn dir(&self) -> &Path {
         &self.dir
     }
 
     /// Why nothing can be stored, if that is so.
-    pub fn error(&self) -> Option<String> {
+    pub(crate) fn error(&self) -> Option<String> {
         self.error.read().clone()
     }
 
     /// Whether nothing can be stored here only because another controller leads: nobody has to do anything.
-    pub fn waits(&self) -> bool {
+    pub(crate) fn waits(&self) -> bool {
         self.role() == Role::Follower
     }
 
     /// What a person has to know of the store, if anything: that nothing can be stored, or that the disk is full. One that
     /// follows need not store anything.
-    pub fn problem(&self) -> Option<String> {
+    pub(crate) fn problem(&self) -> Option<String> {
         if self.waits() {
             let is_late = self.freshness() != Freshness::Certain;
             return is_late
@@ -223,7 +227,7 @@ impl StoreAccess {
 
     /// Learns whether there is room for everything. Only this ends the report of a full disk: a small change may still
     /// find room. Blocks.
-    pub fn check(&self) -> Result<(), StoreUnavailable> {
+    pub(crate) fn check(&self) -> Result<(), StoreUnavailable> {
         let store = self.opened()?;
         let mut checked = store.probe();
         let full = matches!(checked, Err(StoreError::NoSpace(_)));
@@ -239,7 +243,7 @@ impl StoreAccess {
     }
 
     /// Reads from the store. Blocks.
-    pub fn read<T>(
+    pub(crate) fn read<T>(
         &self,
         work: impl FnOnce(&Store) -> Result<T, StoreError>,
     ) -> Result<T, StoreUnavailable> {
@@ -248,7 +252,7 @@ impl StoreAccess {
 
     /// Writes what every controller may write, whichever leads: reports, sessions, proposals. The result says nothing
     /// about whether releases can be stored. Blocks.
-    pub fn write_as_peer<T>(
+    pub(crate) fn write_as_peer<T>(
         &self,
         work: impl FnOnce(&Store) -> Result<T, StoreError>,
     ) -> Result<T, StoreUnavailable> {
@@ -256,7 +260,7 @@ impl StoreAccess {
     }
 
     /// Writes to the store, and notes whether that is possible. Blocks.
-    pub fn write<T>(
+    pub(crate) fn write<T>(
         &self,
         work: impl FnOnce(&Store) -> Result<T, StoreError>,
     ) -> Result<T, StoreUnavailable> {

@@ -2,7 +2,7 @@
 
 /// The role of this controller. [`StoreAccess`](super::access::StoreAccess) derives it from the store's answers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Role {
+pub(crate) enum Role {
     /// It has a SQLite file to itself.
     Standalone,
     /// It holds the lease, as far as it knows: it decides and writes.
@@ -15,7 +15,7 @@ pub enum Role {
 
 impl Role {
     /// Whether a controller with this role decides.
-    pub const fn decides(self) -> bool {
+    pub(crate) const fn decides(self) -> bool {
         matches!(self, Self::Standalone | Self::Leader)
     }
 }

@@ -67,7 +67,8 @@ impl Store {
     }
 
     /// The same for a PostgreSQL database.
-    pub fn restore_postgres(server: &PostgresServer, from: &Path) -> Result<(), StoreError> {
+    #[cfg(test)]
+    pub(crate) fn restore_postgres(server: &PostgresServer, from: &Path) -> Result<(), StoreError> {
         Restore::prepare(RestoreTarget::Postgres(server), from)?.commit(&RestoreRecord::default())
     }
 }

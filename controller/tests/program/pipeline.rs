@@ -2,9 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use clap::CommandFactory;
-use ombre_controller::cli::Cli;
-use ombre_controller::releases::recording::{Input, Line};
+use ombre_controller::cli;
+use ombre_controller::recording::{Input, Line};
 use ombre_release::duration::{Millis, Moment};
 use ombre_release::fleet::Samples;
 use serde_json::{Value, json};
@@ -99,7 +98,7 @@ const OTHERS: [&str; 8] = [
 /// The names of all commands that do something.
 fn all() -> BTreeSet<String> {
     let mut names = BTreeSet::new();
-    for command in Cli::command().get_subcommands() {
+    for command in cli::command().get_subcommands() {
         let name = command.get_name();
         let mut inner = command.get_subcommands().peekable();
         match inner.peek() {

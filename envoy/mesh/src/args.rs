@@ -95,6 +95,20 @@ impl MeshArgs {
         Ok(())
     }
 
+    /// The given options that only `--for` uses. clap lets them pass beside an option that conflicts with `--for`.
+    pub fn ignored_without_mesh(&self) -> impl Iterator<Item = &'static str> {
+        let options = [
+            ("--out", self.out.is_some()),
+            ("--namespace", self.namespace.is_some()),
+            ("--plugin", self.plugin.is_some()),
+            ("--filter-url", self.filter_url.is_some()),
+            ("--delivery-ca", self.delivery_ca.is_some()),
+        ];
+        options
+            .into_iter()
+            .filter_map(|(name, is_given)| is_given.then_some(name))
+    }
+
     pub(crate) fn includes(&self, namespace: &str) -> bool {
         self.namespace
             .as_ref()

@@ -21,7 +21,6 @@ const RENDERED: &str = "ombre.dev/post-renderer";
 const KEEP: &str = "helm.sh/resource-policy";
 
 /// A folder for `HELM_PLUGINS`, which goes beside the other files of `init`.
-#[non_exhaustive]
 pub struct Plugin {
     /// The name of the folder and of the post-renderer.
     pub name: String,

@@ -28,7 +28,7 @@ const REFRESH: &str = "refresh_cluster_on_retry";
 
 /// What `ombre init` would do, and what it cannot.
 #[derive(Debug, Default)]
-pub struct Changes {
+pub(crate) struct Changes {
     /// In the order of the configuration.
     pub list: Vec<Change>,
     /// The routes that stay Envoy's own, each with its reason.
@@ -39,7 +39,7 @@ pub struct Changes {
 
 /// One difference.
 #[derive(Debug)]
-pub struct Change {
+pub(crate) struct Change {
     /// What is wrong.
     pub kind: Kind,
     /// The listener, the route or the cluster.
@@ -52,7 +52,7 @@ pub struct Change {
 
 /// The kinds of differences.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Kind {
+pub(crate) enum Kind {
     /// A route to a service's cluster does not follow the filter.
     Route,
     /// A route that has to stay Envoy's own does not switch the filter off.
@@ -126,7 +126,7 @@ struct Scope<'c, 'v> {
 
 impl Change {
     /// Whether `ombre init` can make it.
-    pub const fn has_edit(&self) -> bool {
+    pub(crate) const fn has_edit(&self) -> bool {
         !self.edits.is_empty()
     }
 }
@@ -138,14 +138,9 @@ impl fmt::Display for Change {
 }
 
 impl Changes {
-    /// Compares a configuration with the services of a policy. Listeners that route by `cluster_header` or come from the
+    /// Compares a configuration with the services of a policy and the marks of their routes. Listeners that route by `cluster_header` or come from the
     /// controller have no changes.
-    pub fn of(model: &Model<'_>, targets: &[Target]) -> Self {
-        Self::with_apis(model, targets, &[])
-    }
-
-    /// The same, with the marks of routes.
-    pub(crate) fn with_apis(model: &Model<'_>, targets: &[Target], apis: &[ServiceApis]) -> Self {
+    pub(crate) fn of(model: &Model<'_>, targets: &[Target], apis: &[ServiceApis]) -> Self {
         Self::toward(
             Goal::Update,
             model,

@@ -282,7 +282,7 @@ impl Findings {
         self.notes.extend(bypass::costs(model, apis));
         // Earlier releases let the operator choose the routes of a service, and the filter's position.
         let is_strict = has_specifier(model) || targets.iter().any(Target::is_bound);
-        let mut changes = Changes::with_apis(model, &targets, apis).list;
+        let mut changes = Changes::of(model, &targets, apis).list;
         let removals = removals::all(model, known);
         for removal in &removals {
             let is_fault = changes.iter().any(|it| it.kind == Kind::FilterSettings);

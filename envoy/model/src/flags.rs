@@ -13,7 +13,6 @@ use serde_json::{Map, Value, json};
 #[derive(Clone, Debug, Default, PartialEq, Eq, clap::Args, Serialize, Deserialize)]
 #[command(next_help_heading = "Remembered in ombre-init.yaml")]
 #[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
-#[non_exhaustive]
 pub struct Flags {
     /// Prepare a cluster for `ombre release`, with a copy of it at this address as its canary. May be repeated, also for
     /// several hosts of one canary. A second API version gets its own builds: name its cluster, or `shop:v2` if
@@ -80,7 +79,6 @@ pub struct Flags {
 /// What happens on routes to no service.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
 pub enum Unmanaged {
     /// Envoy does not run the filter.
     Skip,

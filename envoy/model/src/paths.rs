@@ -1,15 +1,10 @@
 //! Envoy's matches of hosts and paths in the language of policies.
 
-mod compat;
-
 use std::fmt;
 
-use ombre_language::policy::is_name;
 use ombre_language::template::Template;
 
 use crate::document::Part;
-#[expect(deprecated, reason = "keeps the released path")]
-pub use compat::policy_host;
 
 /// A piece of a path that no route is likely to name.
 pub(crate) const ANYTHING: &str = "~any-path";

@@ -2,7 +2,7 @@
 
 use crate::comparison::{Comparison, Lift, MIN_UNITS};
 use crate::design::{Design, Measure};
-use crate::interval::Method;
+use crate::interval::Horizon;
 use crate::sums::Sums;
 use crate::verdict::{Verdict, decide, doubt};
 use crate::{forecast, sample_ratio};
@@ -52,7 +52,7 @@ impl Analysis {
     /// Takes the time of each look and what changed since the look before.
     pub(crate) fn new(
         design: &Design,
-        method: Method,
+        horizon: Horizon,
         changes: &[(u64, Sums)],
         saw_several: u64,
         lost_share: f64,
@@ -61,13 +61,13 @@ impl Analysis {
         let mut timeline = Vec::with_capacity(changes.len());
         for (at_ms, change) in changes {
             sums.absorb(change);
-            timeline.push(look(design, method.sequential(), &sums, *at_ms));
+            timeline.push(look(design, Horizon::Sequential, &sums, *at_ms));
         }
         let ratio_p_value = sample_ratio::p_value(design, &sums);
         let several_share = saw_several as f64 / sums.all_units().max(MIN_UNITS) as f64;
         let verdict = match doubt(ratio_p_value, lost_share, several_share) {
             Some(doubt) => Verdict::NotTrustworthy(doubt),
-            None => conclude(design, method, &sums, &timeline),
+            None => conclude(design, horizon, &sums, &timeline),
         };
         let units_of = |group| {
             (0..design.strata.len())
@@ -79,7 +79,7 @@ impl Analysis {
             saw_several,
             ratio_p_value,
             goals: table(design, |goal, group| {
-                estimate(design, method, &sums, goal, group)
+                estimate(design, horizon, &sums, goal, group)
             }),
             timeline,
             verdict,
@@ -98,7 +98,7 @@ pub(crate) fn table<T>(design: &Design, cell: impl Fn(usize, usize) -> T) -> Vec
 
 pub(crate) fn compare(
     design: &Design,
-    method: Method,
+    horizon: Horizon,
     sums: &Sums,
     goal: usize,
     group: usize,
@@ -116,17 +116,17 @@ pub(crate) fn compare(
     Comparison::new(
         (0..design.strata.len()).map(pair),
         measure,
-        method.test(design, goal),
+        horizon.test(design, goal),
     )
 }
 
-fn lift(design: &Design, method: Method, sums: &Sums, goal: usize, group: usize) -> Option<Lift> {
-    (group > 0).then(|| compare(design, method, sums, goal, group).lift())?
+fn lift(design: &Design, horizon: Horizon, sums: &Sums, goal: usize, group: usize) -> Option<Lift> {
+    (group > 0).then(|| compare(design, horizon, sums, goal, group).lift())?
 }
 
-fn look(design: &Design, method: Method, sums: &Sums, at_ms: u64) -> Look {
+fn look(design: &Design, horizon: Horizon, sums: &Sums, at_ms: u64) -> Look {
     let lifts = table(design, |goal, group| {
-        lift(design, method, sums, goal, group)
+        lift(design, horizon, sums, goal, group)
     });
     Look {
         at_ms,
@@ -135,18 +135,18 @@ fn look(design: &Design, method: Method, sums: &Sums, at_ms: u64) -> Look {
     }
 }
 
-fn estimate(design: &Design, method: Method, sums: &Sums, goal: usize, group: usize) -> Estimate {
+fn estimate(design: &Design, horizon: Horizon, sums: &Sums, goal: usize, group: usize) -> Estimate {
     let all = sums.pooled(group, goal);
     Estimate {
         converted: all.converted,
         total: all.sum,
         mean: all.mean(),
-        lift: lift(design, method, sums, goal, group),
+        lift: lift(design, horizon, sums, goal, group),
     }
 }
 
-fn conclude(design: &Design, method: Method, sums: &Sums, timeline: &[Look]) -> Verdict {
-    let compare = |group| compare(design, method, sums, 0, group);
+fn conclude(design: &Design, horizon: Horizon, sums: &Sums, timeline: &[Look]) -> Verdict {
+    let compare = |group| compare(design, horizon, sums, 0, group);
     decide(design, compare).unwrap_or_else(|| {
         let comparisons: Vec<_> = (0..design.groups.len()).map(compare).collect();
         let more_units = forecast::more_units(design, &comparisons);

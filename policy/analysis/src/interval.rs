@@ -19,15 +19,6 @@ pub enum Horizon {
     Fixed,
 }
 
-/// How [`ALPHA`] is divided among the goals. It is always divided among the groups.
-#[derive(Clone, Copy, Debug)]
-pub(crate) enum Method {
-    /// Evenly, in sequential tests.
-    Joint,
-    /// The first goal has all of it, because no other can name a winner. The guardrails share as much again.
-    Guarded(Horizon),
-}
-
 /// The test of one interval.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Test {
@@ -35,25 +26,18 @@ pub(crate) struct Test {
     horizon: Horizon,
 }
 
-impl Method {
+impl Horizon {
+    /// [`ALPHA`] is divided among the groups. The first goal has all of it, because no other can name a winner, and the
+    /// guardrails share as much again.
     pub(crate) fn test(self, design: &Design, goal: usize) -> Test {
-        let (goals, horizon) = match self {
-            Self::Joint => (design.goals.len(), Horizon::Sequential),
-            Self::Guarded(horizon) if goal == 0 => (1, horizon),
-            Self::Guarded(horizon) => (design.goals.len().saturating_sub(1), horizon),
+        let goals = match goal {
+            0 => 1,
+            _ => design.goals.len().saturating_sub(1),
         };
         let intervals = design.challengers() * goals;
         Test {
             alpha: ALPHA / intervals.max(1) as f64,
-            horizon,
-        }
-    }
-
-    /// The method for looks before the end.
-    pub(crate) const fn sequential(self) -> Self {
-        match self {
-            Self::Joint => Self::Joint,
-            Self::Guarded(_) => Self::Guarded(Horizon::Sequential),
+            horizon: self,
         }
     }
 }

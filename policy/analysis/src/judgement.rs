@@ -3,7 +3,7 @@
 use crate::analysis::{Analysis, compare, table};
 use crate::comparison::{Lift, MIN_UNITS};
 use crate::design::{ALPHA, Design, GroupState};
-use crate::interval::{Method, normal};
+use crate::interval::{Horizon, normal};
 use crate::moments::Moments;
 use crate::sums::Sums;
 use crate::verdict::Verdict;
@@ -81,13 +81,13 @@ struct Lead {
 impl Judgement {
     pub(crate) fn new(
         design: &Design,
-        method: Method,
+        horizon: Horizon,
         sums: &Sums,
         mut analysis: Analysis,
         missing: &Missing,
     ) -> Self {
         let difference = |goal, group| {
-            (group > 0).then(|| compare(design, method, sums, goal, group).absolute())?
+            (group > 0).then(|| compare(design, horizon, sums, goal, group).absolute())?
         };
         let figures = table(design, |goal, group| {
             let sign = design

@@ -1,10 +1,8 @@
 //! Reduces units to sums, one unit at a time, in memory that depends only on the design.
 
-mod compat;
-
 use crate::analysis::Analysis;
 use crate::design::{Design, Measure};
-use crate::interval::{Horizon, Method};
+use crate::interval::Horizon;
 use crate::judgement::{Judgement, Missing};
 use crate::moments::{Moments, Sign};
 use crate::sums::Sums;
@@ -123,15 +121,15 @@ impl Tally {
 
     /// The results with the first goal as the decider and the others as guardrails, checked against what is missing.
     pub fn judge(&self, horizon: Horizon, missing: &Missing) -> Judgement {
-        let (design, method) = (&self.design, Method::Guarded(horizon));
+        let design = &self.design;
         let analysis = Analysis::new(
             design,
-            method,
+            horizon,
             &self.changes,
             self.saw_several,
             missing.lost_share,
         );
-        Judgement::new(design, method, &self.sums(), analysis, missing)
+        Judgement::new(design, horizon, &self.sums(), analysis, missing)
     }
 
     pub(crate) fn sums(&self) -> Sums {

@@ -104,8 +104,10 @@ impl Shop {
             last_sampled: u64::MAX,
             coverage: Some(1.0),
         };
-        let mut reading = Reading::default();
-        reading.now_ms = Some(now_ms);
+        let reading = Reading {
+            now_ms: Some(now_ms),
+            ..Reading::default()
+        };
         let mut ledger = Ledger::for_reading(scheme, reading, 0);
         for ids in browsers {
             let people = ids

@@ -1,8 +1,6 @@
 //! The experiment groups of units, without a request: for joining results with groups, and for checking an
 //! assignment before it is live. Envoys compute the same slots and groups.
 
-mod compat;
-
 use std::io::{self, BufRead, BufReader, ErrorKind, Read, Write};
 
 use ombre_plan::hash::is_unit;
@@ -10,8 +8,6 @@ use ombre_plan::plan::ServicePlan;
 
 use crate::id_list::{Doubts, Id};
 use crate::text;
-#[expect(deprecated, reason = "keeps the released path")]
-pub use compat::{assign_each, assign_lines};
 
 /// The group of a unit in one experiment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

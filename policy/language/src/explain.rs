@@ -2,7 +2,6 @@
 
 mod audiences;
 mod calls;
-mod compat;
 mod routed;
 
 use std::collections::BTreeMap;
@@ -22,8 +21,6 @@ use ombre_plan::verdict::{Reason, Verdict};
 use schemars::JsonSchema;
 use serde::Serialize;
 
-#[expect(deprecated, reason = "keeps the released path")]
-pub use compat::explain_visitor;
 pub use routed::{explain_routed, explain_visible};
 
 /// The header by which Envoy selects the cluster. Only routes with `cluster_header` send it upstream.
@@ -97,15 +94,6 @@ pub fn explain(active: &mut ActivePlan, question: &Question) -> Explanation {
     let (client, mut scratch) = (KnownClient::ANONYMOUS, Scratch::default());
     let verdict = decide(plan, &headers, client, &mut scratch, [0; 16]);
     Explanation::of(&Trace::of(verdict))
-}
-
-/// Explains what happens to a client's request. For a new visitor, the answer has the chance of each version.
-pub fn explain_client(
-    plan: &PlanSnapshot,
-    question: &Question,
-    client: &KnownClient,
-) -> Explanation {
-    explain_routed(plan, question, client, None)
 }
 
 fn explain_for(plan: &PlanSnapshot, question: &Question, client: &dyn Client) -> Explanation {

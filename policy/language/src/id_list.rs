@@ -9,7 +9,6 @@ use crate::text::{is_comment, lines, trim};
 
 /// An id of a list.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Id<'t> {
     /// Its line, counted from 1.
     pub line: u64,
@@ -20,8 +19,7 @@ pub struct Id<'t> {
 /// A line that cannot be an id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("line {line} has {}", describe(*character))]
-#[non_exhaustive]
-pub struct IdError {
+pub(crate) struct IdError {
     /// The line, counted from 1.
     pub line: u64,
     /// The character that no id has.
@@ -30,7 +28,6 @@ pub struct IdError {
 
 /// Why a line is probably not the id that requests carry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-#[non_exhaustive]
 pub enum Doubt {
     /// It is longer than the id of a request may be.
     Long,
@@ -54,7 +51,6 @@ pub struct Doubts(Vec<DoubtfulLines>);
 
 /// The lines with one kind of doubt. It prints as a sentence with cause and fix, which quotes no id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct DoubtfulLines {
     /// The kind.
     pub doubt: Doubt,
@@ -66,7 +62,7 @@ pub struct DoubtfulLines {
 
 /// The ids of a text, in its order and with repetitions. Empty lines and comments are skipped. A comment begins with
 /// `#` and a space, or has only `#`: `#1001` is an id.
-pub fn ids(text: &str) -> impl Iterator<Item = Result<Id<'_>, IdError>> {
+pub(crate) fn ids(text: &str) -> impl Iterator<Item = Result<Id<'_>, IdError>> {
     let numbered = (1..).zip(lines(text));
     numbered.filter_map(|(line, text)| Id::of_line(line, text).transpose())
 }

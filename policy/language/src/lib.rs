@@ -8,7 +8,7 @@ pub mod compile;
 pub mod decisions;
 pub mod experiments;
 pub mod explain;
-pub mod id_list;
+mod id_list;
 pub mod interventions;
 pub mod load;
 pub mod pattern;

@@ -27,7 +27,7 @@ use crate::policy::service::Included;
 use crate::policy::{Cluster, Listener, Policy, Service};
 use crate::policy::{chain, groups, members, roles, token};
 use crate::problem::{Problem, Problems};
-use crate::raw::{RawExperimentSource, RawToken, RawVerification, WrittenPolicy, WrittenService};
+use crate::raw::{RawExperimentSource, RawPolicy, RawService, RawToken, RawVerification};
 use crate::report::{Field, Report};
 pub use crate::source::{Files, SourceFile};
 
@@ -98,7 +98,7 @@ pub fn load(policies: &[SourceFile], files: &dyn Files) -> Result<Loaded, Proble
     let mut debug_file = None;
     for (root, raw) in policies
         .iter()
-        .flat_map(|file| file.read::<WrittenPolicy>(&report))
+        .flat_map(|file| file.read::<RawPolicy>(&report))
     {
         check_api_version(&root, &raw.api_version);
         let has_more = !raw.clusters.is_empty() || !raw.listeners.is_empty() || raw.debug.is_some();
@@ -178,7 +178,7 @@ pub fn has_secret(file: &SourceFile) -> bool {
     });
     let report = Report::default();
     let scanned = ScannedFile::new(file);
-    let policies = scanned.read::<WrittenPolicy>(&report);
+    let policies = scanned.read::<RawPolicy>(&report);
     in_comment
         || !report.errors.borrow().is_empty()
         || policies.iter().any(|(_, it)| secrets::has_inline(it))
@@ -210,7 +210,7 @@ struct Sources<'f> {
 
 impl<'f> Sources<'f> {
     /// Reads the files that a service names: its experiments and its token.
-    fn included<'r>(&mut self, service: &Field<'r>, raw: &WrittenService) -> Included<'r>
+    fn included<'r>(&mut self, service: &Field<'r>, raw: &RawService) -> Included<'r>
     where
         'f: 'r,
     {

@@ -1,13 +1,9 @@
 //! Policy and experiment files, field by field. Parsing checks only names and types of fields, [`crate::policy`]
 //! everything else. The comments are part of the JSON Schema, which editors show.
-//!
-//! A released `Raw*` struct cannot gain a field, because other crates write its literals. To add a key to one, copy it to
-//! `compat.rs`, and continue with a private struct.
 
 mod audience;
 mod calendar;
 mod cluster;
-mod compat;
 mod degrade;
 mod disable;
 mod error_rule;
@@ -21,7 +17,6 @@ mod life_cycle;
 mod listener;
 mod mint;
 mod number;
-mod parsed;
 mod percent;
 mod rollout;
 mod scalar_or_map;
@@ -43,9 +38,8 @@ pub use cluster::{
     Health, RawCircuitBreakers, RawCluster, RawEndpoint, RawFullEndpoint, RawHealthCheck,
     RawOutlierDetection, RawOutlierLimits, RawProbe, RawUpstreamTls,
 };
-pub use compat::{RawDegrade, RawPolicy, RawRoute, RawService, RawVersion};
 pub use degrade::{
-    ParsedDegrade, RawDrain, RawDrift, RawEvidence, RawFailBack, RawGuards, RawOutage, RawRelative,
+    RawDegrade, RawDrain, RawDrift, RawEvidence, RawFailBack, RawGuards, RawOutage, RawRelative,
     RawRescue, RawScore, RawScorePart, RawSustained, RawSyncLog, RawVerify,
 };
 pub(crate) use disable::Disabled;
@@ -55,16 +49,15 @@ pub use gate::{GateAfter, GateBefore, RawGate};
 pub use goal::{Better, GoalValue, OnHarm, RawGoal};
 pub use guardrail::RawGuardrail;
 pub(crate) use json_mode::JsonMode;
-pub(crate) use life_cycle::{ParsedDeprecation, ParsedMigration};
+pub(crate) use life_cycle::{RawDeprecation, RawMigration};
 pub use listener::{AccessLog, DownstreamTls, Nodes, RawListener};
 pub use mint::{MintFor, RawMint, RawSecure, SameSite};
-pub use parsed::{ParsedPolicy, ParsedService};
 pub use percent::Percent;
 pub use rollout::{OnNoTraffic, RampMode, RawRollout, RawStep, RawWaitingStep, StepWait};
 pub use sources::{
     NamedColorSource, NamedVersionSource, RawColorSource, RawMediaTypes, RawVersionSource,
 };
-pub(crate) use unit::{ParsedUnit, UnitClaim};
+pub(crate) use unit::{RawUnit, UnitClaim};
 pub use verification::{RawToken, RawVerification, Secret};
 use vocabulary::{CachingWord, NewMajorWord, OnUnknownWord, SentHeadersWord};
 pub use vocabulary::{Hint, Metadata, Minors, OnNoHosts};
@@ -72,13 +65,13 @@ pub use vocabulary::{Hint, Metadata, Minors, OnNoHosts};
 /// A policy file of ombre.
 #[derive(Clone, Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct WrittenPolicy {
+pub struct RawPolicy {
     /// The format of the file: `ombre/v1`.
     #[serde(rename = "apiVersion")]
     #[schemars(extend("const" = "ombre/v1"))]
     pub(crate) api_version: String,
     /// The services to release. Required unless the file has only `clusters` or `listeners`.
-    pub(crate) services: Option<Vec<WrittenService>>,
+    pub services: Option<Vec<RawService>>,
     /// The clusters of Envoys that get their configuration by xDS.
     #[serde(default)]
     pub(crate) clusters: Vec<RawCluster>,
@@ -93,27 +86,27 @@ pub(crate) struct WrittenPolicy {
 /// A service: its routes and versions, and how requests are distributed over the versions.
 #[derive(Clone, Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct WrittenService {
+pub struct RawService {
     /// The name, unique over all policy files.
     pub(crate) name: String,
     /// The Envoy clusters that routes name for this service. It then takes every request whose route in Envoy leads to
     /// one of them, or to the cluster of one of its versions.
-    pub(crate) bind: Option<Vec<String>>,
+    pub bind: Option<Vec<String>>,
     /// Lets Envoy's routes ask for an API version, by `ombre: { api: v2 }` in their metadata. Each entry has a cluster of
     /// `bind`, and the API number with which `ombre init` marks the routes to it.
     pub(crate) marks: Option<BTreeMap<String, String>>,
     /// The requests that belong to the service. With `bind` they are optional, and only name parts of it.
     #[serde(default)]
-    pub(crate) routes: Vec<WrittenRoute>,
+    pub routes: Vec<RawRoute>,
     /// The versions that serve them, 1 to 64.
-    pub(crate) versions: Vec<ParsedVersion>,
+    pub(crate) versions: Vec<RawVersion>,
     /// The version for requests that nothing else decides.
     pub(crate) default: String,
     /// Another default for a share of the users, such as the next API version.
-    pub(crate) migrate: Option<ParsedMigration>,
+    pub(crate) migrate: Option<RawMigration>,
     /// API numbers such as `v1`, whose responses tell their clients to move on.
     #[serde(default)]
-    pub(crate) deprecated: BTreeMap<String, ParsedDeprecation>,
+    pub(crate) deprecated: BTreeMap<String, RawDeprecation>,
     /// API numbers such as `v1`, whose requests get 410.
     #[serde(default)]
     pub(crate) retired: Vec<String>,
@@ -140,14 +133,14 @@ pub(crate) struct WrittenService {
     pub(crate) color_sources: Option<Vec<RawColorSource>>,
     /// Colors for requests without one that the call chain maps. The first matching entry applies.
     #[serde(default)]
-    pub(crate) assign_colors: Vec<ParsedColorAssignment>,
+    pub(crate) assign_colors: Vec<RawColorAssignment>,
     /// The services that call this one. It then buckets their users, and gets their features. Applications must forward
     /// the `baggage` header.
     #[serde(default)]
     pub(crate) behind: Vec<String>,
     /// What experiments and the rollout bucket. The first source with a value counts. Default: `mint`.
     #[serde(default)]
-    pub(crate) unit: Vec<ParsedUnit>,
+    pub(crate) unit: Vec<RawUnit>,
     /// The cookie of minted units.
     #[serde(default)]
     pub(crate) mint: RawMint,
@@ -158,20 +151,20 @@ pub(crate) struct WrittenService {
     #[serde(default)]
     pub(crate) rules: Vec<RawRule>,
     /// The release of a candidate.
-    pub(crate) rollout: Option<RawRollout>,
+    pub rollout: Option<RawRollout>,
     /// One experiment.
     pub(crate) experiment: Option<RawExperimentSource>,
     /// Several experiments.
     #[serde(default)]
     pub(crate) experiments: Vec<RawExperimentSource>,
     /// How the candidate is judged and moved. Without this block ombre never moves traffic automatically.
-    pub(crate) degrade: Option<ParsedDegrade>,
+    pub degrade: Option<RawDegrade>,
     /// With `degrade`: each Envoy serves the stable version during an outage of the candidate, even without the controller.
     #[serde(default)]
     pub(crate) local_breaker: bool,
     /// Whether a request may choose its version by `X-Stage`, also a degraded one. Default: `off`.
     #[serde(default)]
-    pub(crate) verification: RawVerification,
+    pub verification: RawVerification,
     /// Metadata of versions that upstreams do not get.
     #[serde(default)]
     pub(crate) secret: Vec<Metadata>,
@@ -196,7 +189,7 @@ pub(crate) struct WrittenService {
 /// A color for the requests of an audience, or of an experiment group.
 #[derive(Clone, Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct ParsedColorAssignment {
+pub(crate) struct RawColorAssignment {
     /// The color.
     pub(crate) color: String,
     /// The audience that gets it.
@@ -208,15 +201,15 @@ pub(crate) struct ParsedColorAssignment {
 /// A route: requests that belong to a service. The most specific route wins.
 #[derive(Clone, Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct WrittenRoute {
+pub struct RawRoute {
     /// The name, unique over all policy files.
     pub(crate) name: String,
     /// Host names without a port, like `shop.example.com` or `*.example.com`. Default: any.
     #[serde(default)]
-    pub(crate) hosts: Vec<String>,
+    pub hosts: Vec<String>,
     /// Methods, like `GET` or `PROPFIND`. Default: any.
     #[serde(default)]
-    pub(crate) methods: Vec<String>,
+    pub methods: Vec<String>,
     /// The path, like `/api/{version}/orders/{id:[0-9]+}` or `/static/{*rest}`.
     pub(crate) path: String,
     /// The API number that its requests ask for, like `v2`, whatever `detect` finds in them.
@@ -224,7 +217,7 @@ pub(crate) struct WrittenRoute {
     /// The path that the upstream gets, like `/orders/{id}` or `/next{path}`. Default: the request's path.
     pub(crate) rewrite: Option<String>,
     /// Which requests may change data: `always`, `never`, or a list of methods. Default: those whose method is not safe.
-    pub(crate) writes: Option<RawWrites>,
+    pub writes: Option<RawWrites>,
     /// How caches are kept from mixing versions. Default: as the service says.
     #[schemars(with = "Option<CachingWord>")]
     pub(crate) caching: Option<Caching>,
@@ -282,7 +275,7 @@ pub struct RawHeaders {
 #[derive(Clone, Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[schemars(extend("oneOf" = [{ "required": ["cluster"] }, { "required": ["member"] }]))]
-pub(crate) struct ParsedVersion {
+pub(crate) struct RawVersion {
     /// The name, like `v2`, `1.4.2` or `blue`.
     pub(crate) name: String,
     /// The API number by which requests ask for it, like `v2` or `v2.3`, or `none`. Default: the name, if it is such a number.

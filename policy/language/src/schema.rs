@@ -15,12 +15,12 @@ use crate::changes::ServiceChange;
 use crate::decisions::{Decisions, Overrides, OverridesPatch};
 use crate::explain::Explanation;
 use crate::problem::Problem;
-use crate::raw::{RawExperiment, WrittenPolicy};
+use crate::raw::{RawExperiment, RawPolicy};
 
 /// The schema of a policy file (draft 2020-12).
 #[must_use]
 pub fn policy() -> Value {
-    file::<WrittenPolicy>("ombre policy")
+    file::<RawPolicy>("ombre policy")
 }
 
 /// The schema of an experiment file (draft 2020-12).

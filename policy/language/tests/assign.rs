@@ -4,11 +4,10 @@
     clippy::panic,
     reason = "a test that cannot go on must stop"
 )]
-#![expect(deprecated, reason = "covers a released function")]
 
 use std::fmt::Write;
 
-use ombre_language::assign::{assign, assign_lines};
+use ombre_language::assign::{assign, assign_list};
 use ombre_language::compile::compile;
 use ombre_language::load::load_text;
 use ombre_language::policy::{Policy, SlotTables};
@@ -101,7 +100,7 @@ fn each_id_has_a_line_for_each_of_its_groups() {
     let long = "x".repeat(257);
     let ids = format!("alice\r\n\n{long}\nbob");
     let mut out = Vec::new();
-    assign_lines(shop, ids.as_bytes(), &mut out).expect("memory");
+    assign_list(shop, ids.as_bytes(), |id, it| it.write_line(id, &mut out)).expect("memory");
     let text = String::from_utf8(out).expect("text");
     let lines: Vec<Vec<&str>> = text
         .lines()

@@ -1,11 +1,10 @@
 //! A trace that went through a response header has the explanation that `explain` gives.
 
-#![expect(deprecated, reason = "covers a released function")]
 #![expect(clippy::panic, reason = "a test that cannot go on must stop")]
 
 use ombre_language::compile::compile;
 use ombre_language::explain::{
-    Explanation, Question, TraceError, explain, explain_visitor, read_trace,
+    Explanation, Question, TraceError, explain, explain_routed, read_trace,
 };
 use ombre_language::load::{Files, SourceFile, load, load_text};
 use ombre_plan::active::ActivePlan;
@@ -13,6 +12,7 @@ use ombre_plan::decisions::{DecisionTable, ServiceDecision};
 use ombre_plan::document::Revision;
 use ombre_plan::headers::HeaderMap;
 use ombre_plan::switches::Switches;
+use ombre_plan::targeting::KnownClient;
 use ombre_plan::trace::TraceWriter;
 use ombre_plan::verdict::Verdict;
 
@@ -142,7 +142,12 @@ fn new_visitor_is_explained_without_one_of_them() {
             target: "/shop/a".to_owned(),
             headers: Vec::new(),
         };
-        let explained = explain_visitor(&mut active(&policy), &question);
+        let explained = explain_routed(
+            active(&policy).snapshot(),
+            &question,
+            KnownClient::ANONYMOUS,
+            None,
+        );
         assert!(
             explained.summary.starts_with(summary),
             "{name}: {explained}"

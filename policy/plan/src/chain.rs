@@ -14,7 +14,6 @@ pub use context::{ContextError, ContextKey};
 
 /// The place of one service in its chain. Other services are given by their numbers in the plan.
 #[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct ChainPlan {
     /// The key of its contexts, if it issues any.
     pub key: Option<ContextKey>,
@@ -42,7 +41,6 @@ pub struct ChainPlan {
 
 /// The requests that get an assigned color.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum Assignee {
     /// The members of this audience.
     Audience(ConditionId),
@@ -60,7 +58,6 @@ pub struct GroupFeatures {
 
 /// Something that went wrong on a request's way along its chain. None of these fails the request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum ChainEvent {
     /// The service could not use a context.
     Context(ContextError),

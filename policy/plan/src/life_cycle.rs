@@ -15,7 +15,6 @@ pub const UPSTREAM_PATH: &str = "x-ombre-upstream-path";
 
 /// What a service says about its API versions.
 #[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct LifeCycle {
     /// The versions whose slot another service picks.
     pub members: Vec<Member>,
@@ -39,7 +38,6 @@ pub struct Member {
 
 /// What a failover at its front means for a member. It always moves the requests for the stable slot.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct MemberFailover {
     /// Whether the requests for the candidate move too.
     pub moves_candidate: bool,

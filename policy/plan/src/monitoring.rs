@@ -27,7 +27,6 @@ pub struct MonitoredService {
 
 /// Another version serves some or all of a version's requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Takeover {
     /// The version that loses them.
     pub from: u8,
@@ -39,7 +38,6 @@ pub struct Takeover {
 
 /// The requests that a version keeps during a [`Takeover`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Kept {
     /// The share of its clients.
     pub clients: Share,
@@ -51,7 +49,6 @@ pub struct Kept {
 
 /// Each worker sends one request to the version, so a try stays small without the controller.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Quota {
     /// Another number renews the quota.
     pub grant: u32,

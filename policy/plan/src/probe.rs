@@ -18,7 +18,6 @@ const STREAM_RESET: &[u8] = b"reset reason: remote reset";
 
 /// The probe of one slot.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Probe {
     /// The service.
     pub service: String,
@@ -62,7 +61,6 @@ enum Wanted {
 #[error(
     "expected a URL such as `http://shop.example.com/healthz`, or a path, without credentials and in at most {LONGEST_URL} ASCII characters"
 )]
-#[non_exhaustive]
 pub struct ProbeUrlError;
 
 impl Probe {

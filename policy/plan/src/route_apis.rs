@@ -10,7 +10,6 @@ pub const NEUTRAL_MARK: &str = "any";
 
 /// The API versions that the routes of one service ask for.
 #[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct RouteApis {
     /// Set if Envoy's routes have marks. Each cluster has the version for the routes to it that lack one, as in an Envoy
     /// that has not been restarted yet.

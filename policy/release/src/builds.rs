@@ -21,7 +21,6 @@ mod request;
 mod roll;
 mod slot;
 mod stable_trial;
-mod stable_watch;
 mod way_back;
 
 use ombre_plan::document::Revision;
@@ -35,15 +34,13 @@ use crate::machine::{Outside, Release, Serial};
 pub use crate::roll_state::RollState;
 use crate::samples::Sum;
 pub use home::HomeState;
-pub use jobs::{Attendance, Jobs, Place};
+use jobs::Jobs;
 pub use note::SlotNote;
 pub use probing::{Probing, Readiness, Signals};
 pub use request::{BuildCommand, BuildRefusal, BuildRequest};
 pub use roll::RollFailure;
 pub use slot::{Build, BuildState, Reservation, Slot, Usage};
 pub use stable_trial::StableTrial;
-#[expect(deprecated, reason = "keeps the released path")]
-pub use stable_watch::StableWatch;
 
 /// How long a pipeline has to deploy its build.
 const RESERVATION: Millis = Millis::from_secs(1800);
@@ -61,9 +58,9 @@ pub struct Slots {
     pub usage: Usage,
     /// Envoys with older decisions than these have missed the last swap of the slots.
     pub swapped: Option<Revision>,
-    /// A summary of [`Self::job_table`], which controllers before 0.4.0 read.
-    #[serde(default)]
-    pub jobs: Jobs,
+    /// What 0.3.0 stored in place of `job_table`.
+    #[serde(default, skip_serializing_if = "Jobs::is_empty")]
+    jobs: Jobs,
     /// What filters probe beside a job's readiness check, until the slots change.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub probing: Option<Probing>,

@@ -23,7 +23,7 @@ use crate::breaker::{BreakerChange, BreakerSet, Watched};
 use crate::duration::Moment;
 use crate::judge::Assessment;
 use crate::machine::{
-    Circuits, Context, Event, HoldContext, HostStatus, Jitter, Outside, Permit, Release, step_by,
+    Circuits, Context, Event, HoldContext, HostStatus, Jitter, Outside, Permit, Release, step,
 };
 use crate::observe::outage;
 pub use crate::observe::{PodState, ReleaseSamples, RouteSamples, Samples};
@@ -329,7 +329,7 @@ impl Fleet {
                 ..member.outside(circumstances.outside, now)
             },
         };
-        let (after, actions) = step_by(
+        let (after, actions) = step(
             release,
             &event,
             &context,

@@ -43,7 +43,6 @@ pub use stage::Stage;
 
 /// How a version is doing, by its recent requests.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Health {
     /// It answers its users as well as it usually does.
     Serving,

@@ -19,7 +19,6 @@ mod action;
 mod approval;
 mod cap;
 mod command;
-mod compat;
 mod decision;
 mod earlier;
 mod event;
@@ -76,13 +75,11 @@ use crate::judge::{Assessment, Confidence};
 use crate::rule::{Rule, Verdict};
 use crate::samples::Sum;
 
-#[expect(deprecated, reason = "keeps the released path")]
-pub use compat::step;
 pub(crate) use pod_trial::Starvation;
 
 /// What is known beside the assessment.
 #[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct Evidence<'a> {
+pub struct Evidence<'a> {
     /// Those of the last judgement.
     pub(crate) findings: &'a [Finding],
     pub(crate) trial: TrialOrder<'a>,
@@ -173,7 +170,7 @@ struct Step<'a> {
 ///
 /// Store the state first if it differs from `before`, then perform the actions. They may be repeated after
 /// a crash: each names the decision it belongs to.
-pub(crate) fn step_by(
+pub fn step(
     before: &Release,
     event: &Event,
     context: &Context<'_>,

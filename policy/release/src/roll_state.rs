@@ -5,7 +5,6 @@ use serde::{Deserialize, Serialize};
 /// How far a build is on its way from the cap to home.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-#[non_exhaustive]
 pub enum RollState {
     /// It has passed, and can still be rolled back.
     Due,

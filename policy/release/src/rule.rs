@@ -32,7 +32,6 @@ impl Verdict {
 /// Why a release moves or waits. The documentation of each rule is its text for operators.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, EnumMessage, IntoStaticStr, VariantArray)]
 #[strum(serialize_all = "kebab-case")]
-#[non_exhaustive]
 pub enum Rule {
     /// The candidate has been out for 10 s while the stable build serves, or its queue has kept growing since a step.
     CandidateOut,

@@ -51,7 +51,6 @@ impl Settings {
 
 /// What a policy says about a release beside its [`Settings`].
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Terms {
     /// The deadline: the time in which a build is promoted or withdrawn.
     pub within: Option<Millis>,

@@ -2,14 +2,12 @@
 //! that comes and goes locks automatic moves. Prints its results. For the table of detection times:
 //! `cargo test -p ombre-release --test simulations detected -- --nocapture`
 
-#![expect(deprecated, reason = "covers a released function")]
-
 use ombre_plan::share::Share;
 use ombre_release::duration::{Millis, Moment};
 use ombre_release::judge::{Assessment, Judge, Judgement};
 use ombre_release::machine::{
-    Action, Alert, Circuits, Context, Event, Jitter, MovePolicy, Outside, Permit, Phase, PhaseName,
-    Release, step,
+    Action, Alert, Circuits, Context, Event, Evidence, Jitter, MovePolicy, Outside, Permit, Phase,
+    PhaseName, Release, step,
 };
 use ombre_release::samples::{Bin, Counts, Histogram, Sample};
 use ombre_release::settings::Settings;
@@ -127,7 +125,7 @@ impl Service {
             unseen: 0,
             outside: Outside::default(),
         };
-        let (release, actions) = step(&self.release, &event, &context);
+        let (release, actions) = step(&self.release, &event, &context, Evidence::default());
         if !actions.is_empty() {
             crate::fingerprint::record(&actions, &release);
         }

@@ -7,7 +7,7 @@ use crate::http_clients::body::BodyError;
 
 /// Why a code or a JWT proves nothing.
 #[derive(Debug, thiserror::Error)]
-pub enum OidcError {
+pub(crate) enum OidcError {
     /// The JWT is not valid.
     #[error("this JWT is not valid: {0}")]
     Invalid(&'static str),
@@ -41,7 +41,7 @@ pub enum OidcError {
 
 /// Why an answer of the provider cannot be used.
 #[derive(Debug, thiserror::Error)]
-pub enum ProviderError {
+pub(crate) enum ProviderError {
     #[error(transparent)]
     Http(#[from] BodyError),
     /// Without the parser's message, which may quote a token.

@@ -13,7 +13,7 @@ use crate::http_clients::address::is_loopback;
 /// The provider, and what its users may do.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct OidcSettings {
+pub(crate) struct OidcSettings {
     /// The provider, exactly as in the claim `iss`.
     pub issuer: String,
     /// The console's name at the provider.
@@ -36,7 +36,7 @@ pub struct OidcSettings {
 /// What the users of a group may do.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct GroupRole {
+pub(crate) struct GroupRole {
     /// The group's name at the provider.
     pub group: String,
     /// Their role.
@@ -47,10 +47,10 @@ pub struct GroupRole {
 
 impl OidcSettings {
     /// The roles that a group can have, the strongest first.
-    pub const ROLES: [Role; 3] = [Role::Admin, Role::Operator, Role::Viewer];
+    pub(crate) const ROLES: [Role; 3] = [Role::Admin, Role::Operator, Role::Viewer];
 
     /// A user has the strongest role of its groups, for the services of the groups with that role.
-    pub fn principal(&self, user: &OidcUser) -> Option<Principal> {
+    pub(crate) fn principal(&self, user: &OidcUser) -> Option<Principal> {
         if user.issuer != self.issuer {
             return None;
         }
@@ -71,7 +71,7 @@ impl OidcSettings {
 }
 
 /// The address, if it has TLS or stays on this machine.
-pub fn secure_url(text: &str) -> Option<Url> {
+pub(crate) fn secure_url(text: &str) -> Option<Url> {
     let url = Url::parse(text).ok()?;
     (url.scheme() == "https" || url.scheme() == "http" && is_loopback(&url)).then_some(url)
 }

@@ -26,7 +26,7 @@ pub(in crate::access) struct RawJwt {
 
 /// The tokens that prove a principal.
 #[derive(Clone, Debug)]
-pub struct WorkloadRule {
+pub(crate) struct WorkloadRule {
     pub(in crate::access) principal: Arc<Principal>,
     pub(super) issuer: String,
     pub(super) audience: String,

@@ -22,7 +22,7 @@ use crate::kubernetes::rbac::{Rbac, Wanted};
 use crate::store::access::StoreUnavailable;
 
 /// What people sign in with.
-pub struct SignIn {
+pub(crate) struct SignIn {
     /// Their sessions.
     pub sessions: Sessions,
     /// Asks their provider.
@@ -40,7 +40,7 @@ pub(in crate::api) type Lookup = Result<Proof, ApiError>;
 
 /// Who asks.
 #[derive(Clone, Debug)]
-pub enum Proof {
+pub(crate) enum Proof {
     /// The access file gives it a role.
     Identity(Identity),
     /// Kubernetes has given it one for this request.

@@ -23,7 +23,7 @@ struct EvidenceLine {
 ///
 /// # Errors
 /// When the line has neither format.
-pub fn read(text: &str) -> serde_json::Result<(Line, Option<String>)> {
+pub(crate) fn read(text: &str) -> serde_json::Result<(Line, Option<String>)> {
     let line: serde_json::Value = serde_json::from_str(text)?;
     if line.get("service").is_none() {
         return Ok((serde_json::from_str(text)?, None));
@@ -50,7 +50,7 @@ pub fn read(text: &str) -> serde_json::Result<(Line, Option<String>)> {
 ///
 /// # Errors
 /// When it is no line of a recording.
-pub fn lines(recorded: &str) -> serde_json::Result<Vec<String>> {
+pub(crate) fn lines(recorded: &str) -> serde_json::Result<Vec<String>> {
     let Line { at, input } = serde_json::from_str(recorded)?;
     let releases = match input {
         // The next tick counts the requests of an early one again.

@@ -7,7 +7,7 @@ use Alias::{Derived, Documented, Inside, Renamed};
 
 /// The deprecated fields of one kind of object.
 #[derive(Clone, Copy)]
-pub struct Aliases(&'static [Alias]);
+pub(crate) struct Aliases(&'static [Alias]);
 
 enum Alias {
     /// The old name, and a JSON pointer to the value.
@@ -21,18 +21,19 @@ enum Alias {
 }
 
 /// `GET /v1/status`.
-pub const STATUS: Aliases = Aliases(&[
+pub(crate) const STATUS: Aliases = Aliases(&[
     Renamed("nodes", "/envoys"),
     Renamed("state_error", "/store_error"),
     Derived("last_error", |status| Some(last_error(status).into())),
     Documented("last_error", last_error_schema),
 ]);
 /// `GET /v1/services/{service}`.
-pub const RELEASE: Aliases = Aliases(&[Inside("/judgement", JUDGEMENT), Inside("/state", STATE)]);
+pub(crate) const RELEASE: Aliases =
+    Aliases(&[Inside("/judgement", JUDGEMENT), Inside("/state", STATE)]);
 /// `GET /v1/history`.
-pub const HISTORY: Aliases = Aliases(&[Inside("/entries", ENTRY)]);
+pub(crate) const HISTORY: Aliases = Aliases(&[Inside("/entries", ENTRY)]);
 /// A line of `ombre simulate --output json`.
-pub const SIMULATED: Aliases = Aliases(&[
+pub(crate) const SIMULATED: Aliases = Aliases(&[
     Inside("/judged", RELEASE),
     Inside("/moved/transition", TURN),
 ]);
@@ -93,7 +94,7 @@ pub(super) const SCHEMAS: [(&str, Aliases); 5] = [
 
 impl Aliases {
     /// An answer as JSON, with these aliases.
-    pub fn added_to(self, answer: &impl Serialize) -> Value {
+    pub(crate) fn added_to(self, answer: &impl Serialize) -> Value {
         let mut answer = json!(answer);
         self.add(&mut answer);
         answer

@@ -145,7 +145,7 @@ fn page_has_every_metric_with_all_labels() {
         },
         releases: Arc::new(releases),
     };
-    let text = page.text(&metrics);
+    let text = page.text(&metrics, Vec::new());
     for line in [
         "ombre_ready 1",
         "ombre_standby 1",

@@ -148,7 +148,7 @@ async fn certificate_must_allow_the_node_id_of_a_poll() {
         assert!(fixture.app.envoys.list().is_empty(), "{name}");
     }
     assert_eq!(fixture.revision(Kind::Policy), before);
-    let metrics = MetricsPage::nothing().text(&fixture.app.metrics);
+    let metrics = MetricsPage::nothing().text(&fixture.app.metrics, Vec::new());
     let line = "ombre_polls_total{kind=\"policy\",result=\"refused\"} 6";
     assert!(metrics.contains(line), "{metrics}");
 

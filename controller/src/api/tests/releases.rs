@@ -7,9 +7,10 @@ use futures_util::StreamExt;
 use crate::clock::Clock;
 use crate::evidence::collector::Collector;
 use crate::http_clients::Clients;
+use crate::notify::BusEvent;
 use crate::releases::gates::GateClient;
 use crate::releases::recording::Line;
-use crate::releases::{BusEvent, Engine, EngineParts, ReleaseSnapshot};
+use crate::releases::{Engine, EngineParts, ReleaseSnapshot};
 use crate::testing::policies;
 
 impl Fixture {

@@ -11,7 +11,7 @@ use ombre_plan::filter_kind::FilterKind;
 
 /// `ombre bootstrap`.
 #[derive(Clone, Debug, clap::Args)]
-pub struct BootstrapArgs {
+pub(crate) struct BootstrapArgs {
     /// The Envoy's `node.id`, under which the controller lists it. Must be unique.
     #[arg(long = "node", value_name = "ID", value_parser = plain_text)]
     pub id: String,

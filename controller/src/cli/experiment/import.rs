@@ -33,7 +33,7 @@ const BACKOFF: [u64; 4] = [1, 2, 4, 8];
 
 /// `ombre experiment import`.
 #[derive(Clone, Debug, clap::Args)]
-pub struct ImportArgs {
+pub(crate) struct ImportArgs {
     /// The controller.
     #[command(flatten)]
     at: ControllerArgs,

@@ -2,7 +2,6 @@
 
 use std::path::PathBuf;
 
-use clap::Args;
 use clap::builder::ArgPredicate;
 use ombre_envoy::flags::Flags;
 use ombre_mesh::args::MeshArgs;
@@ -13,20 +12,16 @@ use crate::cli::values::address;
 
 /// `ombre init`.
 #[derive(Clone, Debug, clap::Args)]
-pub struct InitArgs {
+#[command(mut_group("Flags", |flags| flags.conflicts_with("mesh")))]
+pub(crate) struct InitArgs {
     /// The Envoy configuration file to read, in YAML or JSON. It is not modified, unless it is an earlier
     /// run's `ombre-envoy.yaml`: that is brought up to date with the policy. Defaults to the file of the last run.
     #[arg(long, value_name = "FILE", conflicts_with_all = ["envoy_admin", "mesh"])]
     pub envoy_config: Option<PathBuf>,
-    /// Read the configuration from the running Envoy at this admin address instead. Envoy is not modified.
-    #[arg(
-        long = "envoy-admin",
-        value_name = "URL",
-        default_value = "http://127.0.0.1:9901",
-        value_parser = address,
-        conflicts_with = "mesh"
-    )]
-    pub envoy_admin: Url,
+    /// Read the configuration from the running Envoy at this admin address instead. Envoy is not modified. Defaults to
+    /// `http://127.0.0.1:9901` if there is no file to read.
+    #[arg(long, value_name = "URL", value_parser = address, conflicts_with = "mesh")]
+    pub envoy_admin: Option<Url>,
     /// The output directory for `policy.yaml`, `ombre-envoy.yaml` and `ombre.wasm`. Only the files of an earlier
     /// run are overwritten. With `--envoy-config`, defaults to that file's directory. With `--for`, pass a manifest
     /// file or a directory of them instead, or `-` for standard input.
@@ -59,42 +54,26 @@ pub struct InitArgs {
     /// An existing policy file. May be repeated. Defaults to `policy.yaml` in the output directory.
     #[arg(long, value_name = "FILE", conflicts_with = "mesh")]
     pub policy: Vec<PathBuf>,
+    /// Print how the output differs from the original.
+    #[arg(long, conflicts_with = "mesh")]
+    pub diff: bool,
+    /// Replace output that was edited by hand, and keep it with the extension `.bak`. Also lets an adopted route go.
+    #[arg(long, conflicts_with = "mesh")]
+    pub force: bool,
+    /// Give a canary at most this percentage of the users, and then deploy to home while it serves. Applies to the canaries
+    /// that `--canary` names, or else to all.
+    #[arg(long, value_name = "PERCENT", value_parser = clap::value_parser!(u8).range(1..100), conflicts_with_all = ["mesh", "remove"])]
+    pub cap: Option<u8>,
+    /// Write no file, and print the manifests with their routes adopted and their Releases added. Helm runs this.
+    #[arg(long, requires = "mesh", conflicts_with = "remove")]
+    pub post_render: bool,
     /// Trusted certificate authorities.
     #[command(flatten)]
     pub trust: TrustArgs,
     /// The options for Istio and Envoy Gateway.
     #[command(flatten)]
     pub meshes: MeshArgs,
-}
-
-/// Further options. New fields in [`InitArgs`] would break its struct literals.
-#[derive(Default, Args)]
-#[command(next_help_heading = None::<&str>)]
-pub(in crate::cli) struct Options {
-    /// Print how the output differs from the original.
-    #[arg(long, conflicts_with = "mesh")]
-    pub(super) diff: bool,
-    /// Replace output that was edited by hand, and keep it with the extension `.bak`. Also lets an adopted route go.
-    #[arg(long, conflicts_with = "mesh")]
-    pub(super) force: bool,
-    /// Give a canary at most this percentage of the users, and then deploy to home while it serves. Applies to the canaries
-    /// that `--canary` names, or else to all.
-    #[arg(long, value_name = "PERCENT", value_parser = clap::value_parser!(u8).range(1..100), conflicts_with_all = ["mesh", "remove"])]
-    pub(super) cap: Option<u8>,
-    /// Write no file, and print the manifests with their routes adopted and their Releases added. Helm runs this.
-    #[arg(long, requires = "mesh", conflicts_with = "remove")]
-    pub(super) post_render: bool,
+    /// The options that later runs remember.
     #[command(flatten)]
-    pub(super) flags: Flags,
-    /// Whether the command line lacks `--envoy-admin`.
-    #[arg(skip)]
-    pub(super) prefers_file: bool,
-}
-
-impl Options {
-    pub(in crate::cli) fn add_to(command: clap::Command) -> clap::Command {
-        let about = command.get_about().cloned().unwrap_or_default();
-        let command = Self::augment_args(command).about(about);
-        command.mut_group("Flags", |flags| flags.conflicts_with("mesh"))
-    }
+    pub flags: Flags,
 }

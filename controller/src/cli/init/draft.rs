@@ -14,7 +14,7 @@ use ombre_envoy::model::Model;
 use ombre_envoy::{api_version, cap};
 use ombre_language::load::{SourceFile, load};
 
-use super::args::{InitArgs, Options};
+use super::args::InitArgs;
 use crate::envoy_files::NewFile;
 use crate::envoy_files::copies::Copies;
 use crate::envoy_files::directory::Directory;
@@ -24,7 +24,6 @@ use crate::files::{Reader, read_token};
 
 pub(super) struct Generator<'g> {
     pub(super) args: &'g InitArgs,
-    pub(super) options: &'g Options,
     pub(super) directory: &'g Directory,
     /// The paths of the policy, which may not exist yet.
     pub(super) policies: Vec<PathBuf>,
@@ -57,7 +56,6 @@ pub(super) struct Draft<'d> {
 impl<'g> Generator<'g> {
     pub(super) fn new(
         args: &'g InitArgs,
-        options: &'g Options,
         directory: &'g Directory,
         secret: String,
     ) -> anyhow::Result<Self> {
@@ -78,7 +76,6 @@ impl<'g> Generator<'g> {
         let token = token.transpose().context("--token-file")?;
         Ok(Self {
             args,
-            options,
             directory,
             policies,
             token,
@@ -100,8 +97,8 @@ impl<'g> Generator<'g> {
         let mut notes = Vec::new();
         let configuration = additions.apply(&source.configuration, &mut notes)?;
         let files = self.policy(&configuration, installation.form, &mut notes)?;
-        let typed = &self.options.flags.with_versions_of(&self.directory.flags);
-        let files = match self.options.cap {
+        let typed = &self.args.flags.with_versions_of(&self.directory.flags);
+        let files = match self.args.cap {
             Some(percent) => cap::add_to_policy(percent, typed, files)?,
             None => files,
         };
@@ -203,7 +200,7 @@ impl<'g> Generator<'g> {
         }
         let policy = load(&self.files, &Reader::default())?.policy;
         let existing = Existing::new(&policy, &self.files, "", None);
-        let typed = &self.options.flags.with_versions_of(&self.directory.flags);
+        let typed = &self.args.flags.with_versions_of(&self.directory.flags);
         let selection = select(typed);
         if self.directory.is_new() {
             notes.extend(selection.shared_services(&existing));

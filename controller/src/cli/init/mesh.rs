@@ -11,7 +11,7 @@ use ombre_mesh::helm;
 use ombre_mesh::init::{Outcome, Run, Source};
 use serde_json::json;
 
-use super::args::{InitArgs, Options};
+use super::args::InitArgs;
 use super::report::lines;
 use crate::cli::output::OutputFormat;
 use crate::envoy_files::{NewFile, read_bytes, secret, write};
@@ -20,12 +20,7 @@ const MOST_FILES: usize = 1000;
 /// The levels of subdirectories that are read.
 const DEEPEST: usize = 16;
 
-pub(super) fn run(
-    mesh: Mesh,
-    init: &InitArgs,
-    options: &Options,
-    output: OutputFormat,
-) -> anyhow::Result<()> {
+pub(super) fn run(mesh: Mesh, init: &InitArgs, output: OutputFormat) -> anyhow::Result<()> {
     let args = &init.meshes;
     args.check_services()?;
     let (kind, name) = (mesh.route_kind(), mesh.name());
@@ -52,7 +47,7 @@ pub(super) fn run(
         given: &given,
         earlier: &earlier,
     };
-    if options.post_render {
+    if init.post_render {
         return Ok(stdout().write_all(helm::post_render(&run)?.as_bytes())?);
     }
     let outcome = if init.remove {

@@ -113,7 +113,7 @@ impl Previous {
         }
         let fresh = generator.adopt(given, &directory.flags)?;
         let mut draft = match copy {
-            Some(copy) if !generator.options.force => self.unless_lost(generator, fresh, copy)?,
+            Some(copy) if !generator.args.force => self.unless_lost(generator, fresh, copy)?,
             _ => fresh,
         };
         self.keep_adopted_routes(generator, &mut draft)?;
@@ -137,7 +137,7 @@ impl Previous {
         };
         let routes = Vec::from_iter(places.into_iter().map(with_reason));
         ensure!(
-            routes.is_empty() || generator.options.force,
+            routes.is_empty() || generator.args.force,
             "nothing was written, because {EFFECT}: {}; {FIX}",
             routes.join("; ")
         );
@@ -225,7 +225,7 @@ impl Previous {
             let is_intact = self.sums.is_intact(directory, &file.path);
             let is_earlier = is_intact || self.copy.as_ref().is_some_and(|it| it.has(&file.path));
             // A running Envoy does not show comments and secrets.
-            file.may_exist |= generator.options.force || is_earlier && !source.files.is_empty();
+            file.may_exist |= generator.args.force || is_earlier && !source.files.is_empty();
             if is_intact || !is_in_place {
                 sums.add_copy(directory, file);
             }

@@ -47,7 +47,7 @@ pub(super) fn finish(
     let mut files = std::mem::take(&mut draft.others);
     if !args.remove {
         let mut file = NewFile::replacing(filter.clone(), embedded::filter()?);
-        file.may_exist = is_update || args.convert || generator.options.force || file.is_there();
+        file.may_exist = is_update || args.convert || generator.args.force || file.is_there();
         files.push(file);
     }
     if let Some(text) = &draft.dynamic {
@@ -56,7 +56,7 @@ pub(super) fn finish(
             dynamic.display()
         ));
         let mut file = NewFile::new(dynamic.clone(), text.as_str());
-        file.may_exist = generator.options.force || file.is_there();
+        file.may_exist = generator.args.force || file.is_there();
         files.push(file);
     }
     files.append(&mut draft.copies.files);
@@ -87,11 +87,7 @@ pub(super) fn finish(
     let difference = secrets.fold(draft.copies.difference.replace('\r', ""), |text, secret| {
         text.replace(secret, "<secret>")
     });
-    let mut text = summary(
-        &draft,
-        &written,
-        generator.options.diff.then_some(&difference),
-    );
+    let mut text = summary(&draft, &written, generator.args.diff.then_some(&difference));
     if !next.is_empty() {
         text += &format!("next: {}", next.join("\n      "));
     }

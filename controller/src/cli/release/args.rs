@@ -26,7 +26,7 @@ const RUN_VARIABLES: [&str; 5] = [
 
 /// `ombre release`.
 #[derive(Clone, Debug, clap::Args)]
-pub struct ReleaseArgs {
+pub(crate) struct ReleaseArgs {
     #[command(flatten)]
     pub(super) at: ControllerArgs,
     /// The name of the service. Its policy needs `rollout.slots`.

@@ -19,7 +19,7 @@ use crate::policies::selection::PolicySet;
 
 /// `ombre serve`.
 #[derive(Clone, Debug, clap::Args)]
-pub struct ServeArgs {
+pub(crate) struct ServeArgs {
     /// A policy file, or a directory of them. May be repeated; the files are combined into one policy.
     #[arg(
         long = "policy",

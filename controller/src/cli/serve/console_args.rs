@@ -15,7 +15,7 @@ use crate::store::access::StoreAccess;
 
 /// How people reach the console.
 #[derive(Clone, Debug, clap::Args)]
-pub struct ConsoleArgs {
+pub(crate) struct ConsoleArgs {
     /// The console's external URL behind a proxy, such as `https://ops.example.com/ombre/`. The API then accepts this
     /// host name, and write requests from this origin.
     #[arg(long, value_name = "URL", env = "OMBRE_CONSOLE_URL", value_parser = address)]

@@ -6,7 +6,7 @@ use crate::evidence::guardrails::StoreFiles;
 
 /// What the store of the evidence wants to see.
 #[derive(Clone, Debug, Default, clap::Args)]
-pub struct EvidenceFileArgs {
+pub(crate) struct EvidenceFileArgs {
     /// A file containing the bearer token for `--evidence-promql`. Reread for every query.
     #[arg(long, value_name = "FILE", env = "OMBRE_EVIDENCE_TOKEN_FILE")]
     #[arg(

@@ -100,7 +100,7 @@ tls_args!(
 
 /// The listener of the API.
 #[derive(Clone, Debug, clap::Args)]
-pub struct ApiListenerArgs {
+pub(crate) struct ApiListenerArgs {
     /// The address to serve the API on. An address that other machines can reach requires `--api-tls-cert` or
     /// `--api-insecure`.
     #[arg(
@@ -116,7 +116,7 @@ pub struct ApiListenerArgs {
 
 /// Delivery to Envoys on other machines.
 #[derive(Clone, Debug, Default, clap::Args)]
-pub struct DeliveryListenerArgs {
+pub(crate) struct DeliveryListenerArgs {
     /// The address on which remote Envoys poll for updates. Serves only `/v1/delivery/` and `/healthz`. Local Envoys
     /// use `--local-socket`.
     #[arg(
@@ -132,7 +132,7 @@ pub struct DeliveryListenerArgs {
 
 /// The xDS listener.
 #[derive(Clone, Debug, Default, clap::Args)]
-pub struct XdsListenerArgs {
+pub(crate) struct XdsListenerArgs {
     /// Also serve xDS on this address, for remote Envoys configured with `ombre bootstrap`. The policy must define
     /// `clusters` and `listeners`.
     #[arg(
@@ -148,21 +148,21 @@ pub struct XdsListenerArgs {
 
 impl ApiListenerArgs {
     /// The listener.
-    pub fn config(&self) -> ListenConfig {
+    pub(crate) fn config(&self) -> ListenConfig {
         self.tls.config(ListenerKind::Api, self.listen)
     }
 }
 
 impl DeliveryListenerArgs {
     /// The listener, if it has an address.
-    pub fn config(&self) -> Option<ListenConfig> {
+    pub(crate) fn config(&self) -> Option<ListenConfig> {
         Some(self.tls.config(ListenerKind::Delivery, self.listen?))
     }
 }
 
 impl XdsListenerArgs {
     /// The listener, if it has an address.
-    pub fn config(&self) -> Option<ListenConfig> {
+    pub(crate) fn config(&self) -> Option<ListenConfig> {
         Some(self.tls.config(ListenerKind::Xds, self.listen?))
     }
 }

@@ -13,7 +13,7 @@ const UNSERVED: &str = "--local-socket cannot be served";
 
 /// The Unix sockets for Envoys on this machine.
 #[derive(Clone, Debug, clap::Args)]
-pub struct LocalSocketArgs {
+pub(crate) struct LocalSocketArgs {
     /// The Unix socket that delivers the policy, shares and overrides to local Envoys. It needs no token and serves
     /// nothing else. xDS is served on `xds.sock` in the same directory, which is created if missing and must hold only
     /// these sockets and `last-known`, the file from which an Envoy starts while the controller is down.
@@ -32,19 +32,14 @@ pub struct LocalSocketArgs {
 
 impl LocalSocketArgs {
     /// Checks the path, before anything is served.
-    pub fn check(&self) -> anyhow::Result<()> {
+    pub(crate) fn check(&self) -> anyhow::Result<()> {
         check_path(&self.local_socket).context(UNSERVED)?;
         check_path(&self.xds_socket()).context(UNSERVED)
     }
 
     /// The path of the socket for xDS.
-    pub fn xds_socket(&self) -> PathBuf {
+    pub(crate) fn xds_socket(&self) -> PathBuf {
         self.folder().join(XDS_SOCKET)
-    }
-
-    /// Binds the socket for delivery, and the one for xDS if it is wanted.
-    pub fn open(&self, with_xds: bool) -> anyhow::Result<(BoundListener, Option<BoundListener>)> {
-        self.bind(&self.lock()?, with_xds)
     }
 
     /// Locks the folder of the sockets.
@@ -57,7 +52,7 @@ impl LocalSocketArgs {
         SocketFolder::for_group(self.folder(), group).context(UNSERVED)
     }
 
-    /// [`Self::open`] in the locked folder.
+    /// Binds the socket for delivery in the locked folder, and the one for xDS if it is wanted.
     pub(crate) fn bind(
         &self,
         folder: &SocketFolder,

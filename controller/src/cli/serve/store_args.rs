@@ -11,7 +11,7 @@ use crate::store::StoreSettings;
 
 /// What the store keeps.
 #[derive(Clone, Debug, clap::Args)]
-pub struct StoreArgs {
+pub(crate) struct StoreArgs {
     /// How long to keep audit log entries.
     #[arg(
         long,

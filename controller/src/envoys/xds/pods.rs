@@ -62,8 +62,10 @@ pub(super) struct PodOverlay {
 impl PodWatch {
     pub(crate) fn start(client: &Client, settings: &Settings) -> Self {
         let (sender, directory) = watch::channel(Directory::default());
-        let mut subscribers = Subscribers::default();
-        subscribers.directory = Some(sender);
+        let subscribers = Subscribers {
+            directory: Some(sender),
+            ..Subscribers::default()
+        };
         Self {
             directory,
             namespace: client.namespace().to_owned(),

@@ -14,7 +14,7 @@ const SIZE_LIMIT: usize = 1 << 20;
 
 /// A store, and how it is asked.
 #[derive(Clone, Debug)]
-pub struct GuardrailStore(Prometheus);
+pub(crate) struct GuardrailStore(Prometheus);
 
 /// Why there is no value.
 #[derive(Debug, thiserror::Error)]
@@ -62,7 +62,7 @@ impl GuardrailStore {
     ///
     /// # Errors
     /// When the HTTP client cannot be built.
-    pub fn new(clients: &Clients, url: Url, files: StoreFiles) -> reqwest::Result<Self> {
+    pub(crate) fn new(clients: &Clients, url: Url, files: StoreFiles) -> reqwest::Result<Self> {
         Prometheus::new(clients, url, files).map(Self)
     }
 

@@ -15,7 +15,7 @@ const OVERHEAD: usize = 256;
 
 /// The waiting reports.
 #[derive(Debug, Default)]
-pub struct OutcomeInbox(Mutex<Queue>);
+pub(crate) struct OutcomeInbox(Mutex<Queue>);
 
 #[derive(Debug, Default)]
 struct Queue {

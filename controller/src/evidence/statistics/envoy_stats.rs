@@ -30,7 +30,7 @@ use crate::http_clients::stream::lines;
 use crate::policies::hosts::{HOST_GAUGES, HostGauges};
 pub(crate) use cluster::ClusterReader;
 pub(super) use cluster::Origin;
-pub use filter::pushed_filter;
+pub(crate) use filter::pushed_filter;
 use filter::{escaped, filter, filter_of};
 use routes::RouteReader;
 pub(crate) use statistic::Statistic;

@@ -20,7 +20,7 @@ use tokio::time::{Instant, timeout_at};
 use super::scrape::{EnvoyScrape, Scrape, ScrapeRequest};
 use message::{MessageError, PushedScrape};
 use parts::Parts;
-pub use receiver::Receiver;
+pub(crate) use receiver::Receiver;
 
 /// More Envoys than one controller is meant for.
 const MOST_ENVOYS: usize = 16_384;
@@ -33,7 +33,7 @@ const RARE_IN_A_ROW: u8 = 3;
 
 /// The newest statistics of each Envoy.
 #[derive(Debug, Default)]
-pub struct PushedStatistics {
+pub(crate) struct PushedStatistics {
     table: Mutex<Table>,
     /// Is notified of each message.
     arrived: Notify,

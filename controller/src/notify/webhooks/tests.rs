@@ -14,6 +14,12 @@ use tokio::time::timeout;
 use crate::api::metrics_page::MetricsPage;
 use crate::notify::signing::{SIGNATURE, TIMESTAMP, signature};
 use crate::testing::log::Log;
+
+fn channels(urls: &[Url]) -> Vec<(Url, Channel)> {
+    urls.iter()
+        .map(|url| (url.clone(), Channel::default()))
+        .collect()
+}
 use crate::testing::tls_server::TlsServer;
 
 type Taken = Arc<Mutex<Vec<(HeaderMap, String)>>>;
@@ -30,7 +36,7 @@ async fn take(State(taken): State<Taken>, headers: HeaderMap, body: String) -> S
 
 /// The number of events with this result.
 fn counted(metrics: &Metrics, result: &str) -> u64 {
-    let text = MetricsPage::nothing().text(metrics);
+    let text = MetricsPage::nothing().text(metrics, Vec::new());
     let label = format!("result=\"{result}\"}} ");
     let mut lines = text.lines();
     let line = lines.find(|it| it.starts_with("ombre_webhook") && it.contains(&label));
@@ -147,7 +153,7 @@ async fn slack_gets_one_message_for_each_thing() {
     let server = tokio::spawn(async move { axum::serve(listener, app).await });
     let clients = Clients::new(None).unwrap();
     let urls = [url.parse().unwrap()];
-    let slack = slack_webhooks(&clients, &urls, &Arc::default());
+    let slack = slack_channels(&clients, channels(&urls), &Arc::default());
     let slack = slack.unwrap().remove(0);
     let (events, receiver) = broadcast::channel(8);
     // A promotion by a person: the command and its move are one thing.
@@ -220,7 +226,7 @@ async fn slack_is_paced_obeyed_and_given_up_on() {
         Clients::new(Some(&server.ca_file())).unwrap(),
         Arc::default(),
     );
-    let slack = slack_webhooks(&clients, &[server.url.parse().unwrap()], &metrics);
+    let slack = slack_channels(&clients, channels(&[server.url.parse().unwrap()]), &metrics);
     let (events, receiver) = broadcast::channel(8);
     for _ in 0..2 {
         let event =

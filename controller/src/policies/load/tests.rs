@@ -13,7 +13,7 @@ use ombre_plan::document::Revision;
 use reqwest::Url;
 use std::fs;
 use std::io::Write as _;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
@@ -97,7 +97,8 @@ fn loader<C: PolicyCheck>(
     check: C,
 ) -> Loader<C> {
     let set = PolicySet::Independent;
-    Loader::new(paths, set, Arc::clone(publisher), metrics, check)
+    let source = FileSource::new(paths, Arc::clone(publisher));
+    Loader::new(source, set, Arc::clone(publisher), metrics, check)
 }
 
 fn replace(path: &Path, text: &[u8]) {
@@ -214,7 +215,7 @@ async fn same_broken_content_is_reported_once() {
         replace(&path, text.as_bytes());
         loader.look().await.unwrap();
         let line = format!("ombre_policy_loads_total{{result=\"refused\"}} {refusals}\n");
-        let found = MetricsPage::nothing().text(&metrics);
+        let found = MetricsPage::nothing().text(&metrics, Vec::new());
         assert!(found.contains(&line), "{line} in\n{found}");
     }
 }
@@ -381,7 +382,7 @@ async fn another_source_keeps_last_good_versions_and_deletes() {
     let (_, publisher, _) = start(dir.path());
     let check = ClusterCheck::new(&Clients::new(None).unwrap(), Vec::new()).unwrap();
     let set = PolicySet::default();
-    let mut loader = Loader::with_source(
+    let mut loader = Loader::new(
         Listed(None),
         set,
         Arc::clone(&publisher),

@@ -11,7 +11,7 @@ use utoipa::ToSchema;
 /// What happens to a release when the policy is loaded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
-pub enum ReleaseEffect {
+pub(crate) enum ReleaseEffect {
     /// A new candidate or build begins a release.
     Begins,
     /// A candidate comes back, and has the share that it had.
@@ -32,7 +32,7 @@ pub enum ReleaseEffect {
 
 /// What happens to the release of a service.
 #[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
-pub struct ReleaseChange {
+pub(crate) struct ReleaseChange {
     /// What happens.
     pub effect: ReleaseEffect,
     /// The candidate afterwards, or the last one of a release that ends.

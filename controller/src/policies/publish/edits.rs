@@ -67,14 +67,7 @@ impl EditQueue {
 }
 
 impl Publisher {
-    /// Writes the difference between `before` and the active policy into the history.
-    pub fn record_edit(&self, before: &ActivePolicy) {
-        if let Some(edit) = self.edit_since(before.clone(), Vec::new(), wall()) {
-            self.save_edit(edit);
-        }
-    }
-
-    /// The same in the background.
+    /// Writes the difference between `before` and the active policy into the history, in the background.
     pub(crate) fn queue_edit(
         self: &Arc<Self>,
         before: ActivePolicy,
@@ -233,7 +226,9 @@ mod tests {
         let mut before = before;
         for edited in [&weighted, &ended, &ended] {
             publish(&publisher, edited);
-            publisher.record_edit(&before);
+            if let Some(edit) = publisher.edit_since(before, Vec::new(), crate::clock::wall()) {
+                publisher.save_edit(edit);
+            }
             before = publisher.status().active.unwrap();
         }
         let query = serde_json::from_value(json!({ "service": "shop" })).unwrap();

@@ -20,7 +20,7 @@ impl Publisher {
     ///
     /// # Errors
     /// When the store cannot be read.
-    pub fn follow(&self) -> Result<bool, StoreUnavailable> {
+    pub(crate) fn follow(&self) -> Result<bool, StoreUnavailable> {
         self.store.follow(|stored| self.publish_stored(stored))
     }
 

@@ -35,7 +35,7 @@ pub(super) struct Raises {
 
 /// Why a fleet cannot be recovered.
 #[derive(Debug, thiserror::Error)]
-pub enum RecoverError {
+pub(crate) enum RecoverError {
     /// There is nothing to publish.
     #[error("there is no valid policy yet")]
     NoPolicy,
@@ -49,7 +49,7 @@ pub enum RecoverError {
 
 impl Publisher {
     /// The largest revision of a filter that is overtaken without a person.
-    pub fn most_ahead(&self, kind: Kind) -> Revision {
+    pub(crate) fn most_ahead(&self, kind: Kind) -> Revision {
         let later = Revision::new(wall().after(MOST_AHEAD).unix_millis());
         let published = self.documents.revision(kind);
         published.unwrap_or_default().max(later)
@@ -57,13 +57,18 @@ impl Publisher {
 
     /// Publishes both documents above a revision that a filter reports, unless that was done a moment ago. Then it
     /// returns the time until the next try.
-    pub fn publish_above(&self, kind: Kind, ahead: Revision, now: Instant) -> Option<Duration> {
+    pub(crate) fn publish_above(
+        &self,
+        kind: Kind,
+        ahead: Revision,
+        now: Instant,
+    ) -> Option<Duration> {
         let published = |documents: &PublishedDocuments| documents.revision(kind);
         self.overtake(kind, published, ahead, now)
     }
 
     /// The same for the policy of filters of another release.
-    pub fn publish_earlier_above(&self, ahead: Revision, now: Instant) -> Option<Duration> {
+    pub(crate) fn publish_earlier_above(&self, ahead: Revision, now: Instant) -> Option<Duration> {
         let published = |documents: &PublishedDocuments| Some(documents.earlier()?.policy.revision);
         self.overtake(Kind::Policy, published, ahead, now)
     }
@@ -106,7 +111,7 @@ impl Publisher {
     ///
     /// # Errors
     /// When there is no policy, when the revision is too large, or when it cannot be stored. Then nothing changes.
-    pub fn recover(&self, above: Revision) -> Result<Revision, RecoverError> {
+    pub(crate) fn recover(&self, above: Revision) -> Result<Revision, RecoverError> {
         if above >= LARGEST {
             return Err(RecoverError::TooLarge);
         }
@@ -117,7 +122,7 @@ impl Publisher {
     }
 
     /// A number above all revisions so far, for something that is ordered among the documents.
-    pub fn draw_revision(&self) -> Revision {
+    pub(crate) fn draw_revision(&self) -> Revision {
         next(&mut self.state.lock().revisions)
     }
 

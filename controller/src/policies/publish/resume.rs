@@ -23,7 +23,7 @@ impl Publisher {
     ///
     /// # Errors
     /// What an operator has to fix: another process uses the directory, or the schema is not that of this release.
-    pub fn start(&self) -> Result<Option<Stored>, StoreError> {
+    pub(crate) fn start(&self) -> Result<Option<Stored>, StoreError> {
         let copies = sealed::read(self.store.dir());
         if let Some(revision) = copies.as_ref().and_then(Documents::newest) {
             self.store.note_published(revision);
@@ -47,7 +47,7 @@ impl Publisher {
     ///
     /// # Errors
     /// When the store cannot be opened or read.
-    pub fn open(&self) -> Result<Stored, StoreError> {
+    pub(crate) fn open(&self) -> Result<Stored, StoreError> {
         // Nothing is published between the two.
         let mut state = self.state.lock();
         let stored = self.store.open()?;
@@ -60,7 +60,7 @@ impl Publisher {
     ///
     /// # Errors
     /// When they cannot be read.
-    pub fn reload(&self) -> Result<Stored, StoreUnavailable> {
+    pub(crate) fn reload(&self) -> Result<Stored, StoreUnavailable> {
         let mut state = self.state.lock();
         let stored = self.store.read(|store| store.load())?;
         self.resume(&mut state, stored.clone());
@@ -160,7 +160,7 @@ impl Publisher {
     }
 
     /// Serves documents as they are, without a policy that could be changed.
-    pub fn serve_copies(&self, documents: &Documents) {
+    pub(crate) fn serve_copies(&self, documents: &Documents) {
         match commit::republish(documents) {
             Some(pair) => pair.publish(&self.documents),
             None => warn!("the copies of the published documents cannot be read"),

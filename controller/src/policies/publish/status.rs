@@ -15,7 +15,7 @@ const MOST_RECENT: usize = 32;
 
 /// A policy file that is not active as it is on the disk.
 #[derive(Clone, Debug)]
-pub struct RejectedFile {
+pub(crate) struct RejectedFile {
     /// The file.
     pub path: String,
     /// What is wrong with it.
@@ -28,7 +28,7 @@ pub struct RejectedFile {
 
 /// What can be read at any time.
 #[derive(Clone, Default)]
-pub struct PublisherStatus {
+pub(crate) struct PublisherStatus {
     /// The active policy, once there was a valid one.
     pub active: Option<ActivePolicy>,
     /// What was decided lately, oldest first: an Envoy that is behind runs one of them.
@@ -61,7 +61,7 @@ impl PublisherStatus {
     }
 
     /// What an Envoy does that runs this revision of the decisions, if it is remembered.
-    pub fn decided(&self, revision: Revision) -> Option<&decisions::Compiled> {
+    pub(crate) fn decided(&self, revision: Revision) -> Option<&decisions::Compiled> {
         let mut recent = self.recent.iter().rev();
         let known = recent.find(|(known, _)| *known <= revision);
         known.map(|(_, decided)| &**decided)

@@ -18,7 +18,7 @@ use crate::store::access::AskError;
 use crate::store::{PolicyFile, Question, Role};
 
 /// Watched files and directories.
-pub struct FileSource {
+pub(crate) struct FileSource {
     paths: Vec<PathBuf>,
     publisher: Arc<Publisher>,
     inventory: Inventory,
@@ -117,7 +117,7 @@ impl PolicySource for FileSource {
 
 impl FileSource {
     /// A source that has read nothing yet.
-    pub fn new(paths: Vec<PathBuf>, publisher: Arc<Publisher>) -> Self {
+    pub(crate) fn new(paths: Vec<PathBuf>, publisher: Arc<Publisher>) -> Self {
         Self {
             inventory: Inventory::unread(&paths),
             paths,

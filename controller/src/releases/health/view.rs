@@ -94,8 +94,12 @@ impl Viewer<'_> {
                 .sum::<f64>();
         }
         let records = self.compiled.slots.health.get(self.service);
-        let mut view = ServiceHealth::default();
-        view.service = self.service.to_owned();
+        let mut view = ServiceHealth {
+            service: self.service.to_owned(),
+            front: front.map(str::to_owned),
+            deprecated: self.deprecated(),
+            ..ServiceHealth::default()
+        };
         for (spec, monitor) in self.versions() {
             let record = records.and_then(|it| it.get(&spec.name)).unwrap_or(&none);
             let (mut version, need) = self.version(spec, monitor, record);
@@ -115,8 +119,6 @@ impl Viewer<'_> {
             view.needs_person.extend(need);
         }
         view.needs_person.extend(self.caller_problem());
-        view.front = front.map(str::to_owned);
-        view.deprecated = self.deprecated();
         view
     }
 
@@ -134,11 +136,11 @@ impl Viewer<'_> {
             let last = names
                 .iter()
                 .filter_map(|it| self.monitored.last_requests.get(*it));
-            let mut view = DeprecatedVersion::default();
-            view.api = api;
-            view.requests = requests.sum::<u64>().saturating_sub(taken_over);
-            view.last_request_at = last.max().map(|it| it.unix_millis());
-            view
+            DeprecatedVersion {
+                api,
+                requests: requests.sum::<u64>().saturating_sub(taken_over),
+                last_request_at: last.max().map(|it| it.unix_millis()),
+            }
         });
         views.collect()
     }
@@ -220,11 +222,9 @@ impl Viewer<'_> {
         view.message = episode.map(|it| sentences::stage(&subject, it, self.now));
         view.moved_share = episode.map(|it| it.moved_share().as_percent());
         view.is_slow = monitor.slowdown().is_some();
-        let periods = record.periods().map(|period| {
-            let mut view = TakeoverPeriod::default();
-            view.began = period.began.unix_millis();
-            view.ended = period.ended.map(Moment::unix_millis);
-            view
+        let periods = record.periods().map(|period| TakeoverPeriod {
+            began: period.began.unix_millis(),
+            ended: period.ended.map(Moment::unix_millis),
         });
         view.takeovers = periods.collect();
         let need = match (episode, monitor.health().failing()) {
@@ -278,13 +278,13 @@ impl Viewer<'_> {
     fn traffic(&self, monitor: &Monitor, begin: Moment, end: Moment) -> VersionTraffic {
         let figures = monitor.figures(begin, end);
         let seconds = self.seconds(begin, end);
-        let mut view = VersionTraffic::default();
-        view.at = end.unix_millis();
-        view.requests_per_second = figures.requests as f64 / seconds;
-        view.moved_per_second = figures.moved as f64 / seconds;
-        view.errors = (figures.errors.trials > 0).then(|| 100.0 * figures.errors.ratio());
-        view.p95_ms = figures.p95_ms;
-        view
+        VersionTraffic {
+            at: end.unix_millis(),
+            requests_per_second: figures.requests as f64 / seconds,
+            moved_per_second: figures.moved as f64 / seconds,
+            errors: (figures.errors.trials > 0).then(|| 100.0 * figures.errors.ratio()),
+            p95_ms: figures.p95_ms,
+        }
     }
 
     fn seconds(&self, begin: Moment, end: Moment) -> f64 {

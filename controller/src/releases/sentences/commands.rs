@@ -5,7 +5,7 @@ use ombre_release::machine::{Command, CommandRefusal, CommandRequest};
 use crate::timestamp::span;
 
 /// `ann paused v2 (lunch)`.
-pub fn given(request: &CommandRequest, candidate: &str) -> String {
+pub(crate) fn given(request: &CommandRequest, candidate: &str) -> String {
     let CommandRequest { actor, reason, .. } = request;
     let did = match request.command {
         Command::Promote => format!("promoted {candidate}"),

@@ -19,7 +19,7 @@ const NOTABLE: f64 = 0.01;
 
 /// One detail of the evidence.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
-pub struct DetailView {
+pub(crate) struct DetailView {
     /// What it is about: `latency`, `failures`, `route`, `user`, `misrouted`, `not compared`, or the name of another check.
     pub topic: &'static str,
     /// What is known.
@@ -29,7 +29,7 @@ pub struct DetailView {
 }
 
 /// All details of a judgement.
-pub fn details(judgement: &Judgement, attempt: &Attempt) -> Vec<DetailView> {
+pub(crate) fn details(judgement: &Judgement, attempt: &Attempt) -> Vec<DetailView> {
     let mut all = Vec::new();
     // What is accepted or disabled has no finding.
     let has = |scope: Scope| {

@@ -11,7 +11,7 @@ use crate::timestamp::short;
 
 /// A guardrail and what it measures.
 #[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
-pub struct GuardrailView {
+pub(crate) struct GuardrailView {
     /// Name, value and limits.
     #[serde(flatten)]
     #[schema(value_type = schemas::GuardrailStatus)]

@@ -325,6 +325,5 @@ fn setback(subject: &Subject<'_>, setback: Setback) -> String {
         Setback::StableHarmed(Count { hits, trials }) => {
             format!("{hits} of {trials} requests to {stable} failed or were slow")
         }
-        _ => format!("{stable} did no better"),
     }
 }

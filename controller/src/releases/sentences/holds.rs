@@ -21,7 +21,7 @@ pub(super) const WITH_A_HOST: &str = "when it has a healthy host";
 
 /// What holds a release.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
-pub struct HoldView {
+pub(crate) struct HoldView {
     /// Its name, as in `held_by`.
     pub by: &'static str,
     /// What it means, and what ends it.

@@ -32,7 +32,7 @@ struct CountsView {
 }
 
 /// Gives each imported entry its `detail.text`.
-pub fn add_sentences(store: &Store, entries: &mut [HistoryEntry]) -> Result<(), StoreError> {
+pub(crate) fn add_sentences(store: &Store, entries: &mut [HistoryEntry]) -> Result<(), StoreError> {
     let mut beginnings = BTreeMap::new();
     for entry in entries.iter_mut().filter(|entry| is_imported(entry)) {
         let begun = match beginnings.entry(entry.service.clone()) {
@@ -66,7 +66,7 @@ pub fn add_sentences(store: &Store, entries: &mut [HistoryEntry]) -> Result<(), 
 }
 
 /// The release after an entry. Imported ones lack fields that have no bearing on its phase and share.
-pub fn state_after(entry: &HistoryEntry) -> Option<Release> {
+pub(crate) fn state_after(entry: &HistoryEntry) -> Option<Release> {
     let (HistoryEvent::Begun { state, .. }
     | HistoryEvent::Transition { state, .. }
     | HistoryEvent::Alert(AlertEvent::Release { state, .. })) = entry.event()?

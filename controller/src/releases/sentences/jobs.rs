@@ -16,18 +16,19 @@ pub(crate) fn job_views(service: &str, slots: &Slots, release: Option<&Release>)
     let table = slots.job_table();
     let views = table.active().map(|job| {
         let place = table.queue().position(|it| it.id == job.id);
-        let mut view = JobView::default();
-        view.service = service.to_owned();
-        view.id.clone_from(&job.id);
-        view.build.clone_from(&job.build);
-        view.kind = <&str>::from(job.kind).to_owned();
-        view.stage = job.stage.name().to_owned();
-        view.since = job.since.unix_millis();
-        view.text = format!("{}: {}", title(job), activity(job, slots, place));
+        let mut text = format!("{}: {}", title(job), activity(job, slots, place));
         if let Some(hold) = release.and_then(|it| hold(service, it)) {
-            view.text = format!("{}, but {hold}", view.text);
+            text = format!("{text}, but {hold}");
         }
-        view
+        JobView {
+            service: service.to_owned(),
+            id: job.id.clone(),
+            build: job.build.clone(),
+            kind: <&str>::from(job.kind).to_owned(),
+            stage: job.stage.name().to_owned(),
+            since: job.since.unix_millis(),
+            text,
+        }
     });
     views.collect()
 }

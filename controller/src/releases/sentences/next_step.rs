@@ -15,7 +15,7 @@ use super::{lacking, verdict};
 use crate::timestamp::span;
 
 /// The names of the holds that status and metrics list.
-pub const HOLDS: [&str; 22] = match Hold::VARIANTS.first_chunk() {
+pub(crate) const HOLDS: [&str; 22] = match Hold::VARIANTS.first_chunk() {
     Some(names) => *names,
     None => [""; 22],
 };

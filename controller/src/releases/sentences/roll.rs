@@ -46,7 +46,6 @@ fn failure(service: &str, slots: &Slots) -> Option<String> {
         }
         RollFailure::Canary(count) => (canary, count, format!(", and {home} does no better")),
         RollFailure::Home(count) => (home, count, String::new()),
-        _ => return None,
     };
     let stop = match state {
         RollState::Deploying => format!("stop that with `ombre release {service} --cancel`, and "),

@@ -11,7 +11,7 @@ use super::numbers::fraction;
 
 /// A trigger and what it sees.
 #[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
-pub struct TriggerView {
+pub(crate) struct TriggerView {
     /// Its name.
     pub trigger: &'static str,
     /// What it sees now, and when it would fire.

@@ -11,7 +11,7 @@ use utoipa::ToSchema;
 /// One span of a release.
 // The store has the fields by their order: another field needs a step of the schema.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
-pub struct Point {
+pub(crate) struct Point {
     /// The end of the span, in Unix milliseconds.
     pub at: u64,
     /// Its length.
@@ -62,7 +62,7 @@ struct VersionSum {
 
 impl Point {
     /// A point as the store has it.
-    pub fn decode(bytes: &[u8]) -> Option<Self> {
+    pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {
         postcard::from_bytes(bytes).ok()
     }
 

@@ -15,7 +15,7 @@ use crate::timestamp;
 /// Something that would have happened.
 #[derive(Clone, Debug, Serialize)]
 #[serde(rename_all = "snake_case")]
-pub enum SimulatedEvent {
+pub(crate) enum SimulatedEvent {
     /// The samples were judged.
     Judged {
         /// The service.

@@ -13,7 +13,7 @@ impl Fixture {
             store_writable: self.engine.store.error().is_none(),
             ..MetricsPage::nothing()
         };
-        page.text(&self.engine.metrics)
+        page.text(&self.engine.metrics, Vec::new())
     }
 
     fn has(&self, lines: &[&str]) {

@@ -18,7 +18,7 @@ const LONGEST: Duration = Duration::from_secs(60);
 
 /// Why there is no answer.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum AskError {
+pub(crate) enum AskError {
     /// Nobody took it up, and nobody will.
     #[error("there is no leader at the moment, and nothing was done: try again")]
     NoLeader,
@@ -36,7 +36,7 @@ struct Asked {
 
 impl StoreAccess {
     /// Asks the leader. What it has not taken up after half a minute never happens.
-    pub async fn ask_leader(
+    pub(crate) async fn ask_leader(
         self: &Arc<Self>,
         question: Question,
         body: Vec<u8>,
@@ -77,13 +77,13 @@ impl StoreAccess {
     }
 
     /// Whether there is something to take up for this controller.
-    pub async fn is_asked(self: &Arc<Self>, question: Question) -> bool {
+    pub(crate) async fn is_asked(self: &Arc<Self>, question: Question) -> bool {
         let asked = self.share(move |store| store.is_asked(question));
         self.is_shared() && self.leads() && asked.await.unwrap_or_default()
     }
 
     /// Takes up what clients of other controllers ask, if this one leads.
-    pub async fn questions(self: &Arc<Self>, question: Question) -> Vec<(String, Vec<u8>)> {
+    pub(crate) async fn questions(self: &Arc<Self>, question: Question) -> Vec<(String, Vec<u8>)> {
         if !self.is_shared() || !self.leads() {
             return Vec::new();
         }
@@ -92,7 +92,7 @@ impl StoreAccess {
     }
 
     /// Answers a request. If that fails, its client learns that nobody knows what became of it.
-    pub async fn answer(self: &Arc<Self>, id: String, answer: Vec<u8>) {
+    pub(crate) async fn answer(self: &Arc<Self>, id: String, answer: Vec<u8>) {
         let _ = self.share(move |store| store.answer(&id, &answer)).await;
     }
 

@@ -11,18 +11,18 @@ use super::{HEARTBEAT, StoreAccess};
 
 impl StoreAccess {
     /// Whether an Envoy that came at this time should ask again, because another controller may lead.
-    pub fn dismisses(&self, came: Instant) -> bool {
+    pub(crate) fn dismisses(&self, came: Instant) -> bool {
         let store = self.store.get();
         store.is_some_and(|store| store.freshness().dismisses(came, Instant::now()))
     }
 
     /// Returns when all Envoys that wait here should ask again.
-    pub async fn dismissal(&self) {
+    pub(crate) async fn dismissal(&self) {
         self.dismissed.notified().await;
     }
 
     /// Renews the lease whenever this controller has it, and sends Envoys away while it is in doubt. Never returns.
-    pub async fn keep_leading(self: &Arc<Self>) {
+    pub(crate) async fn keep_leading(self: &Arc<Self>) {
         if !self.is_shared() {
             return pending().await;
         }
@@ -57,7 +57,7 @@ impl StoreAccess {
     }
 
     /// Lets another controller take over at once. Nothing can be written afterwards. Blocks.
-    pub fn resign(&self) {
+    pub(crate) fn resign(&self) {
         if let Some(store) = self.store.get() {
             store.resign();
         }

@@ -15,12 +15,8 @@ use crate::tables::columns::signed;
 
 impl ExperimentStore {
     /// Deletes the facts before this time of people who were never exposed, such as users outside the audience.
-    pub fn delete_strays(&self, run: u64, before: Moment) -> Result<(), StoreError> {
-        self.delete_strays_until(run, before, None)
-    }
-
-    /// The same for a run that may have `ended`. Nobody is exposed after that, so later actions do not count as unmatched.
-    pub fn delete_strays_until(
+    /// Nobody is exposed after the run has `ended`, so later actions do not count as unmatched.
+    pub fn delete_strays(
         &self,
         run: u64,
         before: Moment,

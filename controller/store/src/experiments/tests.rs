@@ -280,7 +280,7 @@ fn people_are_corrected_and_pruned(store: &ExperimentStore) {
     ));
     assert_eq!(sizes(), [vec![1], vec![31, 3]]);
 
-    store.delete_strays(RUN, NOW).unwrap();
+    store.delete_strays(RUN, NOW, None).unwrap();
     store.trim(RUN, 10).unwrap();
     // The user id is outside the sample, and its visitor id inside.
     store.narrow(RUN, 4).unwrap();

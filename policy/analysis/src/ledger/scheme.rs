@@ -24,7 +24,6 @@ pub struct Scheme {
 
 /// The circumstances in which a ledger is read.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Reading {
     /// A unit enters a goal only if its conversion window has closed by this time. `None` waits for no window.
     pub now_ms: Option<u64>,

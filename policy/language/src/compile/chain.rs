@@ -36,25 +36,23 @@ impl<'p> Chains<'p> {
             .filter(|_| is_caller && service.headers.sent == SentHeaders::All);
         let list = |colors: &BTreeSet<String>| colors.iter().cloned().collect();
 
-        let mut chain = ChainPlan::default();
-        chain.key = secret.map(|secret| ContextKey::derive(secret, &service.name));
-        chain.callers = self.numbers(&links.callers, |_| true);
-        chain.callees = self.numbers(&links.callees, |_| true);
         let with_members = self.with_members(&links.callees);
-        chain.releasing_callees = self.numbers(&with_members, |callee| callee.rollout.is_some());
-        chain.has_experiment_behind = links.has_experiment_behind;
-        chain.excludes_units = service.excludes_units() || links.has_exclusion_behind;
-        chain.features = service
-            .labelled_groups()
-            .map(|(label, group)| {
-                GroupFeatures::new(&label, features::member_list(&group.features))
-            })
-            .collect();
-        chain.assignments.clone_from(&service.assignments);
-        chain.mapped_colors = list(&links.mapped_colors);
-        chain.audience_colors = list(&links.audience_colors);
-        chain.group_colors = list(&links.group_colors);
-        plan.chain(chain);
+        let features = service.labelled_groups().map(|(label, group)| {
+            GroupFeatures::new(&label, features::member_list(&group.features))
+        });
+        plan.chain(ChainPlan {
+            key: secret.map(|secret| ContextKey::derive(secret, &service.name)),
+            callers: self.numbers(&links.callers, |_| true),
+            callees: self.numbers(&links.callees, |_| true),
+            releasing_callees: self.numbers(&with_members, |callee| callee.rollout.is_some()),
+            has_experiment_behind: links.has_experiment_behind,
+            excludes_units: service.excludes_units() || links.has_exclusion_behind,
+            features: features.collect(),
+            assignments: service.assignments.clone(),
+            mapped_colors: list(&links.mapped_colors),
+            audience_colors: list(&links.audience_colors),
+            group_colors: list(&links.group_colors),
+        });
     }
 
     fn with_members(&self, names: &[String]) -> Vec<String> {

@@ -17,9 +17,7 @@ pub(super) fn add(plan: &mut PlanBuilder, service: &Service, number: impl Fn(&st
         let member = it.member.as_ref()?;
         Some(Member::new(version, number(&member.name)?, member.failover))
     });
-    let mut compiled = LifeCycle::default();
-    compiled.members = members.collect();
-    compiled.migration = written.migration.and_then(|migration| {
+    let migration = written.migration.and_then(|migration| {
         let salt = format!(
             "{} to {}",
             service.name,
@@ -28,9 +26,13 @@ pub(super) fn add(plan: &mut PlanBuilder, service: &Service, number: impl Fn(&st
         let seed = Seed::new(Purpose::Rollout, &salt);
         Some(Migration::new(migration.to, migration.weight, seed))
     });
-    compiled.deprecated = written.deprecated.iter().map(deprecation).collect();
-    compiled.retired.clone_from(&written.retired);
-    compiled.rewrites_version = written.rewrites_version;
+    let compiled = LifeCycle {
+        members: members.collect(),
+        migration,
+        deprecated: written.deprecated.iter().map(deprecation).collect(),
+        retired: written.retired.clone(),
+        rewrites_version: written.rewrites_version,
+    };
     if compiled != LifeCycle::default() {
         plan.life_cycle(compiled);
     }

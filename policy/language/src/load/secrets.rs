@@ -3,7 +3,7 @@
 use super::extensions::is_extension;
 use super::yaml_node::{YamlNode, YamlValue};
 use crate::policy::token;
-use crate::raw::{RawVerification, WrittenPolicy};
+use crate::raw::{RawPolicy, RawVerification};
 use crate::text;
 
 /// Everything below these fields may be a secret, also a key: `{ token sesame }` is one whose colon is missing.
@@ -115,7 +115,7 @@ fn is_header_name(node: &YamlNode<'_>) -> bool {
 }
 
 /// Whether a policy shows a secret: a token, or a password in a URL.
-pub(super) fn has_inline(policy: &WrittenPolicy) -> bool {
+pub(super) fn has_inline(policy: &RawPolicy) -> bool {
     let services = policy.services.iter().flatten();
     let verifications = services.clone().map(|service| &service.verification);
     let tokens = verifications.filter_map(|verification| match verification {

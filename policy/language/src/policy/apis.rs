@@ -10,7 +10,6 @@ use super::{Policy, Service, Version};
 
 /// The API versions and the slots of one service.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct ServiceApis {
     /// Its name.
     pub service: String,
@@ -30,7 +29,6 @@ pub struct ServiceApis {
 
 /// The versions of a service that share an API number.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct ApiClusters {
     /// That number.
     pub number: VersionNumber,

@@ -10,7 +10,7 @@ use ombre_plan::vocabulary::UnitSource;
 
 use super::version::find_version;
 use super::{Policy, Service};
-use crate::raw::{RawAudience, RawExperiment, RawRule, WrittenService};
+use crate::raw::{RawAudience, RawExperiment, RawRule, RawService};
 use crate::report::Field;
 use crate::source::Files;
 pub use checks::DEFAULT_PAYLOAD;
@@ -40,7 +40,7 @@ impl Audiences {
     /// Validates the audiences of a service whose other parts are validated.
     pub(crate) fn validate<'r>(
         at: &Field<'r>,
-        raw: &WrittenService,
+        raw: &RawService,
         experiments: &[(Field<'r>, RawExperiment)],
         files: &dyn Files,
         service: &Service,
@@ -169,7 +169,7 @@ fn rule<'r, 'w>(
     at: &Field<'r>,
     number: usize,
     raw: &'w RawRule,
-    service: &WrittenService,
+    service: &RawService,
 ) -> Written<'r, 'w> {
     let find =
         |key, name: &Option<String>| find_version(&at.key(key), &service.versions, name.as_ref()?);
@@ -207,7 +207,7 @@ fn rule<'r, 'w>(
 
 fn limits<'r, 'w>(
     at: &Field<'r>,
-    raw: &'w WrittenService,
+    raw: &'w RawService,
     experiments: &'w [(Field<'r>, RawExperiment)],
     service: &Service,
 ) -> Vec<Written<'r, 'w>> {
@@ -233,7 +233,7 @@ fn limits<'r, 'w>(
 }
 
 /// The audiences of `assign_colors`, in their order.
-fn colored<'r, 'w>(at: &Field<'r>, raw: &'w WrittenService) -> Vec<Written<'r, 'w>> {
+fn colored<'r, 'w>(at: &Field<'r>, raw: &'w RawService) -> Vec<Written<'r, 'w>> {
     let at = at.key("assign_colors");
     let entries = at
         .items(&raw.assign_colors)

@@ -1,13 +1,13 @@
 //! `bind`: a service that takes its requests by the cluster of Envoy's route.
 
 use super::names::check_cluster;
-use crate::raw::WrittenService;
+use crate::raw::RawService;
 use crate::report::Field;
 
 const MAX_CLUSTERS: usize = 64;
 
 /// The clusters that a service lists. `at` is the service.
-pub(super) fn validate(at: &Field<'_>, raw: &WrittenService) -> Vec<String> {
+pub(super) fn validate(at: &Field<'_>, raw: &RawService) -> Vec<String> {
     let Some(clusters) = &raw.bind else {
         if raw.routes.is_empty() && raw.front.is_none() {
             at.key("routes").error("is empty: a service has at least one route, unless `bind` names the cluster of its routes in Envoy");

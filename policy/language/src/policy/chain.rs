@@ -14,7 +14,7 @@ use super::names::check_name;
 use super::sources::reads_plain_query;
 use super::{Policy, Service};
 use crate::problem::Problem;
-use crate::raw::WrittenService;
+use crate::raw::RawService;
 use crate::report::Field;
 pub(crate) use link::link;
 
@@ -57,7 +57,7 @@ pub(crate) struct Links {
 pub struct ChainMember<'p>(&'p Service);
 
 impl Chain {
-    pub(super) fn validate(at: &Field<'_>, raw: &WrittenService) -> Self {
+    pub(super) fn validate(at: &Field<'_>, raw: &RawService) -> Self {
         let count = raw.behind.len();
         if count > MAX_LINKED {
             at.error(format!("has {count} services: list at most {MAX_LINKED}"));

@@ -27,7 +27,6 @@ const CONNECT_TIMEOUT: Millis = Millis::from_secs(1);
 
 /// A validated cluster.
 #[derive(Clone, Debug, PartialEq)]
-#[non_exhaustive]
 pub struct Cluster {
     /// Its name in versions and listeners.
     pub name: String,

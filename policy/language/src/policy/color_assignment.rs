@@ -7,13 +7,13 @@ use ombre_plan::targeting::Effect;
 use super::Service;
 use super::audience::MAX_RULES;
 use super::sources::check_color;
-use crate::raw::ParsedColorAssignment;
+use crate::raw::RawColorAssignment;
 use crate::report::Field;
 
 /// Validates the entries of a service whose audiences and experiments are validated.
 pub(super) fn validate(
     at: &Field<'_>,
-    raw: &[ParsedColorAssignment],
+    raw: &[RawColorAssignment],
     service: &Service,
 ) -> Vec<(Assignee, String)> {
     if raw.len() > MAX_RULES {

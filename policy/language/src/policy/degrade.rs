@@ -13,7 +13,7 @@ use ombre_release::settings::{EvidenceSource, Settings, Terms};
 use super::protection::Mechanisms;
 use super::version::find_version;
 use super::{guardrail, sync_log};
-use crate::raw::{Disabled, JsonMode, ParsedDegrade, WrittenService};
+use crate::raw::{Disabled, JsonMode, RawDegrade, RawService};
 use crate::report::Field;
 
 /// A validated `degrade` block.
@@ -36,8 +36,8 @@ pub(crate) struct Degrade {
 impl Degrade {
     pub(crate) fn validate(
         at: &Field<'_>,
-        raw: &ParsedDegrade,
-        service: &WrittenService,
+        raw: &RawDegrade,
+        service: &RawService,
         candidate: Option<u8>,
         default: Option<u8>,
     ) -> Self {
@@ -60,19 +60,21 @@ impl Degrade {
                 at.error(format!("`{name}` and `{other}` have the same cluster `{cluster}`: evidence is counted by cluster, so give each its own"));
             }
         }
-        let mut terms = Terms::default();
-        terms.lasting = raw.sustained.and_then(|it| it.lasting).unwrap_or_default();
-        terms.min_requests = raw.guards.and_then(|it| it.min_requests).unwrap_or(0);
         let json = raw.json.unwrap_or(match settings.evidence.source {
             EvidenceSource::Filter => JsonMode::Contract,
             EvidenceSource::Statistics => JsonMode::Off,
         });
-        terms.compares_json = json != JsonMode::Off;
-        terms.has_default_json = raw.json.is_none();
-        terms.tolerates_blank_json = json == JsonMode::Contract;
-        terms.is_strict = json == JsonMode::Strict;
-        terms.keeps_streams = raw.disable.iter().any(|it| matches!(it, Disabled::Streams));
-        terms.has_json_errors = raw.errors.iter().any(|it| it.json.is_some());
+        let terms = Terms {
+            lasting: raw.sustained.and_then(|it| it.lasting).unwrap_or_default(),
+            min_requests: raw.guards.and_then(|it| it.min_requests).unwrap_or(0),
+            compares_json: json != JsonMode::Off,
+            has_default_json: raw.json.is_none(),
+            tolerates_blank_json: json == JsonMode::Contract,
+            is_strict: json == JsonMode::Strict,
+            keeps_streams: raw.disable.iter().any(|it| matches!(it, Disabled::Streams)),
+            has_json_errors: raw.errors.iter().any(|it| it.json.is_some()),
+            ..Terms::default()
+        };
         let stable = raw.fallback.as_ref().unwrap_or(&service.default);
         let disabled_remarks = raw.disable.iter().filter_map(Disabled::remark);
         Self {

@@ -4,13 +4,13 @@ use ombre_plan::version::RequestedVersion;
 
 use super::version::DegradeTo;
 use super::{Service, Version};
-use crate::raw::WrittenService;
+use crate::raw::RawService;
 use crate::report::Field;
 
 const STABLE: &str = "stable";
 
 /// Gives each version the target that it names. `at` is the list of versions.
-pub(super) fn validate(at: &Field<'_>, raw: &WrittenService, service: &mut Service) {
+pub(super) fn validate(at: &Field<'_>, raw: &RawService, service: &mut Service) {
     for (number, (at, written)) in (0..=u8::MAX).zip(at.items(&raw.versions)) {
         let named = written.degrade_to.as_deref().filter(|it| *it != STABLE);
         let target = named.and_then(|it| at.key("degrade_to").take(find(it, number, raw, service)));
@@ -22,7 +22,7 @@ pub(super) fn validate(at: &Field<'_>, raw: &WrittenService, service: &mut Servi
 }
 
 /// The target with this name or API number, for the version with the number `own`.
-fn find(name: &str, own: u8, raw: &WrittenService, service: &Service) -> Result<DegradeTo, String> {
+fn find(name: &str, own: u8, raw: &RawService, service: &Service) -> Result<DegradeTo, String> {
     let mut slots = raw.rollout.iter().flat_map(|it| &it.slots).flatten();
     if slots.any(|slot| slot == name) {
         return Err(format!(
@@ -65,7 +65,7 @@ fn find(name: &str, own: u8, raw: &WrittenService, service: &Service) -> Result<
 }
 
 /// Checks that another version can take over from each one with `degrade_to`.
-fn check(at: &Field<'_>, raw: &WrittenService, service: &Service) {
+fn check(at: &Field<'_>, raw: &RawService, service: &Service) {
     let has_slots = raw.rollout.as_ref().is_some_and(|it| it.slots.is_some());
     let candidate = service.rollout.as_ref().map(|rollout| rollout.candidate);
     let fallback = service.degrade.as_ref().and_then(|it| it.fallback);

@@ -11,7 +11,7 @@ use super::protocol::Protocol;
 use super::version::find_version;
 use super::{TestedBuild, features, login, mint};
 use crate::interventions::Interventions;
-use crate::raw::{Feature, Hint, OnLogin, ParsedUnit, RawExperiment, RawGroup, WrittenService};
+use crate::raw::{Feature, Hint, OnLogin, RawExperiment, RawGroup, RawService, RawUnit};
 use crate::report::{Field, Place};
 
 const MAX_SALT: usize = 256;
@@ -113,7 +113,7 @@ impl Experiment {
 
 /// Validates a service's experiments and groups them by layer.
 pub(crate) fn layers(
-    service: &WrittenService,
+    service: &RawService,
     service_unit: &[UnitSource],
     written: &[(Field<'_>, RawExperiment)],
 ) -> Vec<Layer> {
@@ -162,7 +162,7 @@ pub(crate) fn layers(
 fn empty_layer(
     at: &Field<'_>,
     raw: &RawExperiment,
-    service: &WrittenService,
+    service: &RawService,
     service_unit: &[UnitSource],
 ) -> Layer {
     let own = units(&at.key("unit"), raw.unit.as_deref().unwrap_or_default());
@@ -189,7 +189,7 @@ fn empty_layer(
     if reassigns && raw.on_login.is_none() && !raw.goals.is_empty() {
         at.note("visitors can get another group when they sign in, which hides the effect on its goals: set `on_login: keep_group` before it starts");
     }
-    let has_claim = matches!(service.unit.first(), Some(ParsedUnit::Claim(_)));
+    let has_claim = matches!(service.unit.first(), Some(RawUnit::Claim(_)));
     if raw.on_login.is_some() && own.is_empty() && has_claim {
         at.key("on_login").error("cannot link the service's `claim` to a visitor: remove it, or give the experiment a `unit` with a user ID from a header");
     }
@@ -217,7 +217,7 @@ fn units(at: &Field<'_>, raw: &[UnitSource]) -> Vec<UnitSource> {
     sources.collect()
 }
 
-fn experiment(at: &Field<'_>, service: &WrittenService, raw: &RawExperiment) -> Option<Experiment> {
+fn experiment(at: &Field<'_>, service: &RawService, raw: &RawExperiment) -> Option<Experiment> {
     if let Some(other) = raw.version.as_deref().filter(|version| *version != "v1") {
         let at = at.key("version");
         at.error(format!(

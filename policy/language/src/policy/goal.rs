@@ -6,7 +6,7 @@ use ombre_plan::experiments::MAX_GROUPS;
 use xxhash_rust::xxh64::xxh64;
 
 use super::names::Unique;
-use crate::raw::{Better, GoalValue, OnHarm, RawExperiment, RawGoal, WrittenService};
+use crate::raw::{Better, GoalValue, OnHarm, RawExperiment, RawGoal, RawService};
 use crate::report::Field;
 use crate::similar::similar;
 
@@ -77,7 +77,7 @@ impl Goal {
 }
 
 impl Evaluation {
-    pub(super) fn validate(at: &Field<'_>, raw: &RawExperiment, service: &WrittenService) -> Self {
+    pub(super) fn validate(at: &Field<'_>, raw: &RawExperiment, service: &RawService) -> Self {
         let (goals_at, groups) = (at.key("goals"), raw.groups.len());
         if raw.goals.len() > MAX_GOALS {
             goals_at.error(format!(
@@ -112,7 +112,7 @@ impl Evaluation {
     }
 }
 
-fn trigger(at: &Field<'_>, raw: &RawGoal, service: &WrittenService) -> Option<GoalTrigger> {
+fn trigger(at: &Field<'_>, raw: &RawGoal, service: &RawService) -> Option<GoalTrigger> {
     match (&raw.route, &raw.event) {
         (Some(route), None) => {
             check_route(
@@ -155,7 +155,7 @@ fn trigger(at: &Field<'_>, raw: &RawGoal, service: &WrittenService) -> Option<Go
     }
 }
 
-pub(super) fn check_route(at: &Field<'_>, route: &str, service: &WrittenService, fix: &str) {
+pub(super) fn check_route(at: &Field<'_>, route: &str, service: &RawService, fix: &str) {
     let known = Vec::from_iter(service.routes.iter().map(|it| it.name.as_str()));
     if !known.contains(&route) {
         let hint = similar(route, &known)

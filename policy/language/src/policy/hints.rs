@@ -8,12 +8,12 @@ use ombre_plan::vocabulary::{ColorSource, VersionSource};
 use super::Service;
 use super::experiment::Experiment;
 use super::protection::obstacle;
-use crate::raw::{Hint, ParsedUnit, WrittenService};
+use crate::raw::{Hint, RawService, RawUnit};
 use crate::report::Field;
 use crate::template::{SegmentKind, Template};
 
 /// Reports everything that looks like a mistake in a service.
-pub(super) fn check(at: &Field<'_>, raw: &WrittenService, service: &Service) {
+pub(super) fn check(at: &Field<'_>, raw: &RawService, service: &Service) {
     underscores(at, raw, service);
     unread_units(at, raw, service);
     colors_without_rollout(at, raw, service);
@@ -23,7 +23,7 @@ pub(super) fn check(at: &Field<'_>, raw: &WrittenService, service: &Service) {
 }
 
 /// Notes the features that load together and do not work together, and returns the same for the status.
-pub(super) fn conflicts(at: &Field<'_>, raw: &WrittenService, service: &Service) -> Vec<String> {
+pub(super) fn conflicts(at: &Field<'_>, raw: &RawService, service: &Service) -> Vec<String> {
     let mut found = Vec::new();
     let mut note = |key, message: &str| {
         at.key(key).note(message);
@@ -109,7 +109,7 @@ fn unnumbered_lane(service: &Service) -> Option<&str> {
 }
 
 /// Envoy drops headers with a `_` in their name by default, because some servers take them for one with a `-`.
-fn underscores(at: &Field<'_>, raw: &WrittenService, service: &Service) {
+fn underscores(at: &Field<'_>, raw: &RawService, service: &Service) {
     let check = |at: Field<'_>, name: &str| {
         if name.contains('_') {
             at.key("header")
@@ -117,7 +117,7 @@ fn underscores(at: &Field<'_>, raw: &WrittenService, service: &Service) {
         }
     };
     for (at, unit) in at.key("unit").items(&raw.unit) {
-        if let ParsedUnit::Header(name) = unit {
+        if let RawUnit::Header(name) = unit {
             check(at, name);
         }
     }
@@ -145,9 +145,9 @@ pub(crate) fn dropped(name: &str) -> String {
 }
 
 /// `mint` always answers, so nothing after it is read.
-fn unread_units(at: &Field<'_>, raw: &WrittenService, service: &Service) {
+fn unread_units(at: &Field<'_>, raw: &RawService, service: &Service) {
     let mut units = raw.unit.iter();
-    let mint = units.position(|unit| matches!(unit, ParsedUnit::Mint));
+    let mint = units.position(|unit| matches!(unit, RawUnit::Mint));
     // Experiments with goals link the user id to the minted one.
     let is_linked = service
         .experiments()
@@ -165,7 +165,7 @@ fn unread_units(at: &Field<'_>, raw: &WrittenService, service: &Service) {
 }
 
 /// Who has a color that leads to a version takes no part in the release.
-fn colors_without_rollout(at: &Field<'_>, raw: &WrittenService, service: &Service) {
+fn colors_without_rollout(at: &Field<'_>, raw: &RawService, service: &Service) {
     let is_released = service.rollout.is_some();
     for (color, version) in &service.colors {
         if is_released && *version == service.default {
@@ -178,7 +178,7 @@ fn colors_without_rollout(at: &Field<'_>, raw: &WrittenService, service: &Servic
 }
 
 /// `/a/` is another path than `/a`. Only hints at names like `cart`, because clients send `app.js` and ids as they are.
-fn trailing_slashes(at: &Field<'_>, raw: &WrittenService, service: &Service) {
+fn trailing_slashes(at: &Field<'_>, raw: &RawService, service: &Service) {
     // A bound service also takes the requests that match none of its routes.
     let routes = service.routes.iter().filter(|_| !service.has_own_scope());
     let is_missing = |route: &&super::Route| {
@@ -221,7 +221,7 @@ fn takes_slash(template: &Template, other: &Template) -> bool {
     }
 }
 
-fn unreachable_versions(at: &Field<'_>, raw: &WrittenService, service: &Service) {
+fn unreachable_versions(at: &Field<'_>, raw: &RawService, service: &Service) {
     let is_asked_for = service.reads_path()
         || service.detect.iter().any(|it| *it != VersionSource::Path)
         || service.marks.is_some()
@@ -262,7 +262,7 @@ fn has_version_segment(route: &super::Route) -> bool {
 
 /// Notes the sources that `detect` lists in vain. These are no warnings, which would fail `validate --strict` for a
 /// policy that passed it in 0.3.0.
-fn idle_detection(at: &Field<'_>, raw: &WrittenService, service: &Service) {
+fn idle_detection(at: &Field<'_>, raw: &RawService, service: &Service) {
     if raw.detect.as_ref().is_none_or(Vec::is_empty) {
         return;
     }

@@ -9,7 +9,7 @@ use ombre_release::duration::Moment;
 
 use super::{Policy, Service};
 use crate::problem::Problem;
-use crate::raw::{ParsedDeprecation, ParsedMigration, WrittenService};
+use crate::raw::{RawDeprecation, RawMigration, RawService};
 use crate::report::Field;
 
 /// Every response of the version carries it.
@@ -42,7 +42,7 @@ pub(crate) struct Deprecation {
 
 impl LifeCycle {
     /// `at` is the service.
-    pub(super) fn validate(at: &Field<'_>, raw: &WrittenService, service: &Service) -> Self {
+    pub(super) fn validate(at: &Field<'_>, raw: &RawService, service: &Service) -> Self {
         let migration = raw.migrate.as_ref();
         let migration =
             migration.and_then(|it| Migration::validate(&at.key("migrate"), it, raw, service));
@@ -89,8 +89,8 @@ impl LifeCycle {
 impl Migration {
     fn validate(
         at: &Field<'_>,
-        raw: &ParsedMigration,
-        written: &WrittenService,
+        raw: &RawMigration,
+        written: &RawService,
         service: &Service,
     ) -> Option<Self> {
         let to_at = at.key("to");
@@ -135,7 +135,7 @@ impl Deprecation {
     fn validate(
         at: &Field<'_>,
         number: &str,
-        raw: &ParsedDeprecation,
+        raw: &RawDeprecation,
         service: &Service,
     ) -> Option<Self> {
         let number = api_number(at, number)?;

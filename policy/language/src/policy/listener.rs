@@ -14,7 +14,6 @@ const TIMEOUT: Millis = Millis::from_secs(15);
 
 /// A validated listener.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct Listener {
     /// Its name, also for its routes and statistics.
     pub name: String,

@@ -8,13 +8,13 @@ use super::life_cycle::api_number;
 use super::version::DegradeTo;
 use super::{Policy, Service};
 use crate::problem::Problem;
-use crate::raw::WrittenService;
+use crate::raw::RawService;
 use crate::report::Field;
 
 /// Checks both, and returns the marks. `at` is the service.
 pub(super) fn validate(
     at: &Field<'_>,
-    raw: &WrittenService,
+    raw: &RawService,
     service: &Service,
 ) -> Option<Vec<(String, RequestedVersion)>> {
     for route in &service.routes {

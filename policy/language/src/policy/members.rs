@@ -12,7 +12,7 @@ use ombre_plan::vocabulary::Caching;
 use ombre_release::health::Episode;
 
 use super::{Policy, Service, Version};
-use crate::raw::{OnNoHosts, ParsedVersion, RawHeaders, RawMint, WrittenService};
+use crate::raw::{OnNoHosts, RawHeaders, RawMint, RawService, RawVersion};
 use crate::report::{Field, Report};
 
 /// What a front needs to know of a member. [`link`] fills it in when all files are read.
@@ -37,7 +37,7 @@ pub(crate) struct Member {
 
 /// Completes the services of one document before each is validated by itself: a front's version gets its member's
 /// cluster, and the member what it inherits. `at` is the list.
-pub(crate) fn prepare(at: &Field<'_>, services: &mut [WrittenService]) {
+pub(crate) fn prepare(at: &Field<'_>, services: &mut [RawService]) {
     let named = services.iter().enumerate().flat_map(|(front, service)| {
         let versions = service.versions.iter().enumerate();
         versions.filter_map(move |(version, it)| Some((front, version, it.member.clone()?)))
@@ -63,9 +63,9 @@ pub(crate) fn prepare(at: &Field<'_>, services: &mut [WrittenService]) {
 
 fn join(
     at: &Field<'_>,
-    front: &mut WrittenService,
+    front: &mut RawService,
     version: usize,
-    (member_at, member): (&Field<'_>, &mut WrittenService),
+    (member_at, member): (&Field<'_>, &mut RawService),
 ) {
     let name = &member.name;
     if let Some(other) = &member.front {
@@ -106,12 +106,7 @@ fn join(
 }
 
 /// `at` is the front's version.
-fn check_version(
-    at: &Field<'_>,
-    version: &ParsedVersion,
-    front: &WrittenService,
-    member: &WrittenService,
-) {
+fn check_version(at: &Field<'_>, version: &RawVersion, front: &RawService, member: &RawService) {
     let name = &member.name;
     for (key, is_set) in [
         ("cluster", version.cluster.is_some()),
@@ -158,7 +153,7 @@ fn check_version(
 }
 
 /// Refuses what only the front can do.
-fn check_member(at: &Field<'_>, member: &WrittenService, front: &WrittenService) {
+fn check_member(at: &Field<'_>, member: &RawService, front: &RawService) {
     for (key, is_set) in [
         ("behind", !member.behind.is_empty()),
         ("assign_colors", !member.assign_colors.is_empty()),

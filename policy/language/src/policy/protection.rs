@@ -6,7 +6,7 @@ use ombre_release::settings::EvidenceSource;
 use xxhash_rust::xxh64::xxh64;
 
 use super::{Service, Version};
-use crate::raw::{ParsedDegrade, WrittenService};
+use crate::raw::{RawDegrade, RawService};
 use crate::report::Field;
 
 const BUDGET: Share = Share::whole_percent(20);
@@ -20,7 +20,7 @@ pub(crate) struct Mechanisms {
 
 impl Mechanisms {
     /// An obstacle is no error for the breaker, which `ombre init` writes into every service.
-    pub(super) fn validate(at: &Field<'_>, raw: &ParsedDegrade, service: &WrittenService) -> Self {
+    pub(super) fn validate(at: &Field<'_>, raw: &RawDegrade, service: &RawService) -> Self {
         if raw.sync_log.is_some()
             && service
                 .rollout
@@ -56,7 +56,7 @@ impl Mechanisms {
     }
 }
 
-pub(super) fn obstacle(raw: &ParsedDegrade, service: &WrittenService) -> Option<&'static str> {
+pub(super) fn obstacle(raw: &RawDegrade, service: &RawService) -> Option<&'static str> {
     if raw.sync_log.is_some() {
         Some("`sync_log`, because the stable version lacks the candidate's writes")
     } else if service

@@ -5,7 +5,7 @@ use ombre_release::duration::{Millis, Moment};
 use serde::{Deserialize, Serialize};
 
 use super::goal::check_route;
-use crate::raw::{GoalValue, RawExperiment, RawGoal, WrittenService};
+use crate::raw::{GoalValue, RawExperiment, RawGoal, RawService};
 use crate::report::Field;
 
 /// The protocol of an experiment.
@@ -41,7 +41,7 @@ pub enum PlannedEnd {
 }
 
 impl Protocol {
-    pub(super) fn validate(at: &Field<'_>, raw: &RawExperiment, service: &WrittenService) -> Self {
+    pub(super) fn validate(at: &Field<'_>, raw: &RawExperiment, service: &RawService) -> Self {
         let (exposure_at, goals_at) = (at.key("exposure"), at.key("goals"));
         if raw.exposure.as_ref().is_some_and(Vec::is_empty) {
             exposure_at.error("is empty: name a route, or remove it to expose on all routes");

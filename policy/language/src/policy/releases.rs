@@ -97,10 +97,11 @@ impl Service {
     /// Rules that have only the seeds of its JSON keys.
     pub(crate) fn json_seeds(&self, stored: &SlotTables) -> JsonRules {
         let seed = |secret: UnitKey| secret.derive("json").hash(self.name.as_bytes());
-        let mut rules = JsonRules::default();
-        rules.seed = stored.secret.map_or(0, seed);
-        rules.secret = stored.json_secret.map(seed);
-        rules
+        JsonRules {
+            seed: stored.secret.map_or(0, seed),
+            secret: stored.json_secret.map(seed),
+            ..JsonRules::default()
+        }
     }
 
     fn terms(&self) -> Option<Terms> {

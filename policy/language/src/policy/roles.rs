@@ -7,7 +7,7 @@ use super::cap;
 use super::names::check_name;
 use super::service::Service;
 use super::version::find_version;
-use crate::raw::{OnNoHosts, ParsedVersion, RawRollout, WrittenService};
+use crate::raw::{OnNoHosts, RawRollout, RawService, RawVersion};
 use crate::report::Field;
 
 const ROLES: [&str; 2] = ["stable", "candidate"];
@@ -15,8 +15,8 @@ const ROLES: [&str; 2] = ["stable", "candidate"];
 /// Validates a service with or without slots. `ordinary` validates one without.
 pub(crate) fn validate(
     at: &Field<'_>,
-    raw: &WrittenService,
-    ordinary: impl FnOnce(&WrittenService) -> Option<Service>,
+    raw: &RawService,
+    ordinary: impl FnOnce(&RawService) -> Option<Service>,
 ) -> Option<Service> {
     let Some(
         rollout @ RawRollout {
@@ -55,7 +55,7 @@ pub(crate) fn validate(
 }
 
 /// The positions of the default slot and of the other one among the versions.
-fn numbers(at: &Field<'_>, raw: &WrittenService, slots: &[String]) -> Option<[usize; 2]> {
+fn numbers(at: &Field<'_>, raw: &RawService, slots: &[String]) -> Option<[usize; 2]> {
     let slots_at = at.key("rollout").key("slots");
     let pair = <&[String; 2]>::try_from(slots)
         .ok()
@@ -67,7 +67,7 @@ fn numbers(at: &Field<'_>, raw: &WrittenService, slots: &[String]) -> Option<[us
     let [first, second] = [(0, one), (1, other)]
         .map(|(item, name)| find_version(&slots_at.item(item), &raw.versions, name));
     let numbers = [first?, second?].map(usize::from);
-    for (number, ParsedVersion { name, .. }) in raw.versions.iter().enumerate() {
+    for (number, RawVersion { name, .. }) in raw.versions.iter().enumerate() {
         let at = at.key("versions").item(number).key("name");
         if ROLES.contains(&name.as_str()) {
             at.error(format!(
@@ -119,7 +119,7 @@ fn check_rollout(at: &Field<'_>, raw: &RawRollout) {
 }
 
 /// Whether nothing else names a slot.
-fn check_references(at: &Field<'_>, raw: &WrittenService, slots: &[String]) -> bool {
+fn check_references(at: &Field<'_>, raw: &RawService, slots: &[String]) -> bool {
     let colors = raw
         .colors
         .iter()
@@ -154,7 +154,7 @@ fn check_references(at: &Field<'_>, raw: &WrittenService, slots: &[String]) -> b
     named.is_empty() && !has_fallback
 }
 
-fn check_slot(at: &Field<'_>, raw: &ParsedVersion) {
+fn check_slot(at: &Field<'_>, raw: &RawVersion) {
     check_name(&at.key("name"), &raw.name);
     if raw.build_id.is_some() {
         at.key("build_id")

@@ -14,7 +14,7 @@ use super::gate::{GatedStep, gates};
 use super::names::check_name;
 use super::version::find_version;
 use crate::raw::{
-    OnNoTraffic, ParsedVersion, RampMode, RawRollout, RawStep, RawWaitingStep, StepWait,
+    OnNoTraffic, RampMode, RawRollout, RawStep, RawVersion, RawWaitingStep, StepWait,
 };
 use crate::report::Field;
 
@@ -75,7 +75,7 @@ impl Rollout {
     pub(crate) fn validate(
         at: &Field<'_>,
         raw: &RawRollout,
-        versions: &[ParsedVersion],
+        versions: &[RawVersion],
         default: Option<u8>,
     ) -> Option<Self> {
         let name = &raw.candidate;

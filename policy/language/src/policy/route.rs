@@ -10,7 +10,7 @@ use super::listener::time_limit;
 use super::names::{KnownNames, is_name_byte, is_token_byte};
 use super::rewrite::{PathPart, rewrite};
 use crate::pattern;
-use crate::raw::{Hint, RawWrites, WritesWord, WrittenRoute, WrittenService};
+use crate::raw::{Hint, RawRoute, RawService, RawWrites, WritesWord};
 use crate::report::{Field, Place};
 use crate::template::{SegmentKind, Template};
 
@@ -57,8 +57,8 @@ pub(crate) enum Host {
 impl Route {
     pub(crate) fn validate(
         at: &Field<'_>,
-        raw: &WrittenRoute,
-        service: &WrittenService,
+        raw: &RawRoute,
+        service: &RawService,
         known: &mut KnownNames,
     ) -> Option<Self> {
         known.routes.check_name(&at.key("name"), &raw.name);

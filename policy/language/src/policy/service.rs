@@ -28,7 +28,7 @@ use super::route::Route;
 use super::sources::{Headers, check_color, color_sources, version_sources};
 use super::token::verification;
 use super::version::{Version, check_lanes, find_version, versions};
-use crate::raw::{Hint, Metadata, Minors, RampMode, RawExperiment, WrittenService};
+use crate::raw::{Hint, Metadata, Minors, RampMode, RawExperiment, RawService};
 use crate::report::{Field, Place};
 use crate::source::Files;
 
@@ -168,7 +168,7 @@ impl Service {
 
     pub(crate) fn validate<'r>(
         at: &Field<'r>,
-        raw: &WrittenService,
+        raw: &RawService,
         included: &Included<'r>,
         known: &mut KnownNames,
         matchers: &mut KnownMatchers,
@@ -278,7 +278,7 @@ impl Service {
     }
 }
 
-fn colors(at: &Field<'_>, raw: &WrittenService) -> Vec<(String, u8)> {
+fn colors(at: &Field<'_>, raw: &RawService) -> Vec<(String, u8)> {
     let pairs = raw.colors.iter().filter_map(|(color, name)| {
         let at = at.key(color);
         check_color(&at, color);

@@ -6,8 +6,8 @@ use ombre_plan::vocabulary::{ColorSource, MediaTypes, SentHeaders, VersionSource
 
 use super::names::{check_name, checked_name, header_name};
 use crate::raw::{
-    Metadata, NamedColorSource, NamedVersionSource, RawColorSource, RawMediaTypes,
-    RawVersionSource, WrittenService,
+    Metadata, NamedColorSource, NamedVersionSource, RawColorSource, RawMediaTypes, RawService,
+    RawVersionSource,
 };
 use crate::report::Field;
 
@@ -34,7 +34,7 @@ pub(crate) struct Headers {
 }
 
 impl Headers {
-    pub(crate) fn validate(at: &Field<'_>, service: &WrittenService) -> Self {
+    pub(crate) fn validate(at: &Field<'_>, service: &RawService) -> Self {
         let raw = &service.headers;
         let mut guarded: Vec<String> = Vec::new();
         let mut own = |key: &str, name: &Option<String>, default: &str| match name {
@@ -78,7 +78,7 @@ impl Headers {
 }
 
 /// Where requests may ask for a version.
-pub(crate) fn version_sources(at: &Field<'_>, service: &WrittenService) -> Vec<VersionSource> {
+pub(crate) fn version_sources(at: &Field<'_>, service: &RawService) -> Vec<VersionSource> {
     let default = [
         RawVersionSource::Accept,
         RawVersionSource::Path,
@@ -131,7 +131,7 @@ pub(crate) fn version_sources(at: &Field<'_>, service: &WrittenService) -> Vec<V
 /// Where requests may carry their color. `header` is the one that ombre writes.
 pub(crate) fn color_sources(
     at: &Field<'_>,
-    service: &WrittenService,
+    service: &RawService,
     header: &str,
 ) -> Vec<ColorSource> {
     let default = [
@@ -175,7 +175,7 @@ pub(crate) fn shared_color<'c>(
 }
 
 /// Whether a service has the plain source `query`.
-pub(super) fn reads_plain_query(service: &WrittenService) -> bool {
+pub(super) fn reads_plain_query(service: &RawService) -> bool {
     let is_plain_query = |source: &RawColorSource| matches!(source, RawColorSource::Query);
     let sources = service.color_sources.as_ref();
     sources.is_none_or(|sources| sources.iter().any(is_plain_query))

@@ -3,12 +3,11 @@
 use std::collections::BTreeMap;
 
 use super::{Policy, Service};
-use crate::raw::{RawSyncLog, WrittenService};
+use crate::raw::{RawService, RawSyncLog};
 use crate::report::Field;
 
 /// A store that receives changes.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-#[non_exhaustive]
 pub struct SyncTarget {
     /// Its service.
     pub service: String,
@@ -67,7 +66,7 @@ impl Service {
 pub(super) fn apply_urls(
     at: &Field<'_>,
     raw: &RawSyncLog,
-    service: &WrittenService,
+    service: &RawService,
     stable: &str,
 ) -> Option<BTreeMap<String, String>> {
     let urls = raw.apply_urls.clone()?;

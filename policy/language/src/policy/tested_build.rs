@@ -11,7 +11,6 @@ use super::{Policy, Service, SlotTables};
 /// The build that an experiment tests.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-#[non_exhaustive]
 pub enum TestedBuild {
     /// The next one that may get users.
     Next,

@@ -4,11 +4,11 @@ use ombre_plan::vocabulary::UnitSource;
 
 use super::audience::claim_path;
 use super::names::{checked_name, lenient_header_name};
-use crate::raw::{ParsedUnit, UnitClaim};
+use crate::raw::{RawUnit, UnitClaim};
 use crate::report::Field;
 
 /// Checks a service's `unit`. Returns its claim as `PAYLOAD.NAME`, and its other sources.
-pub(super) fn of_service(at: &Field<'_>, raw: &[ParsedUnit]) -> (Option<String>, Vec<UnitSource>) {
+pub(super) fn of_service(at: &Field<'_>, raw: &[RawUnit]) -> (Option<String>, Vec<UnitSource>) {
     let (mut claim, mut sources) = (None, Vec::new());
     for (position, (at, unit)) in at.items(raw).enumerate() {
         match unit.source() {

@@ -8,7 +8,7 @@ use super::members::Member;
 use super::names::{Unique, check_cluster, check_header_text, check_name};
 use super::rewrite::{PathPart, rewrite};
 use super::route::Route;
-use crate::raw::{OnNoHosts, ParsedVersion, WrittenService};
+use crate::raw::{OnNoHosts, RawService, RawVersion};
 use crate::report::{Field, Place};
 
 /// The limit for a version's metadata, without the names of the headers: they are part of every request.
@@ -57,7 +57,7 @@ impl Version {
     }
 }
 
-pub(crate) fn versions(at: &Field<'_>, raw: &[ParsedVersion], routes: &[Route]) -> Vec<Version> {
+pub(crate) fn versions(at: &Field<'_>, raw: &[RawVersion], routes: &[Route]) -> Vec<Version> {
     if raw.is_empty() {
         at.error("is empty: a service has at least one version");
     } else if raw.len() > MAX_VERSIONS {
@@ -135,7 +135,7 @@ fn check_spelling(at: &Field<'_>, name: &str, known: &mut BTreeMap<String, Strin
 }
 
 /// Checks that the versions with `on_no_hosts: default` may fall back.
-pub(crate) fn check_lanes(at: &Field<'_>, service: &WrittenService) {
+pub(crate) fn check_lanes(at: &Field<'_>, service: &RawService) {
     let judged = service.degrade.as_ref().and(service.rollout.as_ref());
     let is_default_kept = service
         .rules
@@ -144,7 +144,7 @@ pub(crate) fn check_lanes(at: &Field<'_>, service: &WrittenService) {
     let lanes = at
         .items(&service.versions)
         .filter(|(_, it)| it.on_no_hosts == OnNoHosts::Default);
-    for (at, ParsedVersion { name, .. }) in lanes {
+    for (at, RawVersion { name, .. }) in lanes {
         let at = at.key("on_no_hosts");
         if *name == service.default {
             at.error("has no effect on the default version: remove it");
@@ -157,7 +157,7 @@ pub(crate) fn check_lanes(at: &Field<'_>, service: &WrittenService) {
 }
 
 /// The number of the version with this name.
-pub(crate) fn find_version(at: &Field<'_>, versions: &[ParsedVersion], name: &str) -> Option<u8> {
+pub(crate) fn find_version(at: &Field<'_>, versions: &[RawVersion], name: &str) -> Option<u8> {
     let mut names = versions.iter().map(|version| &version.name);
     let Some(number) = names.position(|known| known == name) else {
         unknown_version(at, name, versions.iter().map(|version| &version.name));

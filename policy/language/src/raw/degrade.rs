@@ -17,8 +17,7 @@ use super::percent::Percent;
 /// How the candidate is judged, and what happens when it fails. Every field is optional.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-#[non_exhaustive]
-pub struct ParsedDegrade {
+pub struct RawDegrade {
     /// The version that a failing candidate is rolled back to. Default: the service's default version.
     pub(crate) fallback: Option<String>,
     /// Rolls back when a weighted score of traffic, latency and errors is too high.

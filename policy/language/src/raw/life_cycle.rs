@@ -8,7 +8,7 @@ use super::percent::Percent;
 /// Moves the clients that ask for no version. A higher weight only adds users.
 #[derive(Clone, Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct ParsedMigration {
+pub(crate) struct RawMigration {
     /// Their new version.
     pub(crate) to: String,
     /// The share of the users that moves, in percent. Clients without a unit move at 100.
@@ -18,7 +18,7 @@ pub(crate) struct ParsedMigration {
 /// The headers `Deprecation`, `Sunset` and `Link` of an API version's responses.
 #[derive(Clone, Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct ParsedDeprecation {
+pub(crate) struct RawDeprecation {
     /// When it is deprecated, like `2027-03-01` or `2027-03-01T12:00`, in UTC.
     pub(crate) since: String,
     /// When it is expected to stop answering. Only `retired` makes it stop.

@@ -78,7 +78,6 @@ pub struct RawRollout {
 /// What becomes of a build that no request has reached by the deadline.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
-#[non_exhaustive]
 pub enum OnNoTraffic {
     /// It is withdrawn as inconclusive.
     Withdraw,

@@ -10,7 +10,7 @@ use super::scalar_or_map::ScalarOrMap;
 /// `{ header: NAME }`, `{ cookie: NAME }`, `{ query: NAME }`, `{ claim: NAME }`, `host` or `mint`.
 #[derive(Clone, Debug, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
-pub(crate) enum ParsedUnit {
+pub(crate) enum RawUnit {
     /// The value of this request header.
     Header(String),
     /// The value of this cookie.
@@ -44,7 +44,7 @@ pub(crate) struct PayloadClaim {
     pub(crate) payload: Option<String>,
 }
 
-impl ParsedUnit {
+impl RawUnit {
     /// Its source, or else its claim.
     pub(crate) fn source(&self) -> Result<UnitSource, &UnitClaim> {
         Ok(match self {

@@ -44,7 +44,6 @@ pub struct ContextKey {
 
 /// Why a request has no usable context.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum ContextError {
     /// Its baggage has none.
     Missing,

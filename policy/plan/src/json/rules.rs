@@ -13,7 +13,6 @@ pub struct KeySeed(u64);
 
 /// How filters read the JSON of one release.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct JsonRules {
     /// The seed of the hashes in 0.6.0, which is 0 unless the store has an experiment or a call chain. Its filters hash
     /// with it, and its declarations hold such hashes.

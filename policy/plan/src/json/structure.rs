@@ -12,7 +12,6 @@ pub struct Structure {
 
 /// One path. Within a list it occurs once for each element.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Field {
     /// The position of its container.
     pub parent: u8,
@@ -28,7 +27,6 @@ pub struct Field {
 
 /// The last part of a path.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum Step {
     /// The whole body.
     Body,
@@ -42,7 +40,6 @@ pub enum Step {
 
 /// The type of a value. The field of an envelope may report a result too.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-#[non_exhaustive]
 pub enum Kind {
     /// `{}`.
     Object,

@@ -6,7 +6,6 @@ use crate::chain::ContextError;
 
 /// Sampled requests by the state of their context.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct ContextCounts {
     /// The service has accepted it.
     pub accepted: u32,

@@ -74,12 +74,10 @@ struct EncodedChange {
 #[error(
     "not a valid change: write `[METHOD] PATH [STATUS]` without a query in at most {LONGEST} characters, like `GET /legacy/** 404`, or `[METHOD] PATH opened`, or `field NAME` or `empty [PATH] NAME` for a key of JSON, or `slower`"
 )]
-#[non_exhaustive]
 pub struct ExpectedChangeError;
 
 /// Why a commit's declaration is refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 pub enum ExpectedLinesError {
     /// The line with this number is malformed.
     #[error("line {0} is {ExpectedChangeError}")]

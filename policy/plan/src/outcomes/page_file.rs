@@ -9,7 +9,6 @@ const MEDIA: &str = "png jpg jpeg gif svg webp avif ico woff woff2 ttf otf";
 
 /// A script or a style sheet that a build has not served in a usable type.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-#[non_exhaustive]
 pub struct MissedFile {
     /// A hash of its name without the content hash, which is the same in every build.
     pub family: u16,

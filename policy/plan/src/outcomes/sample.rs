@@ -17,7 +17,6 @@ const SLOTS: usize = 4096;
 
 /// Where a sampled request went.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct SampleLabel<'a> {
     /// Its endpoint.
     pub endpoint: Endpoint<'a>,

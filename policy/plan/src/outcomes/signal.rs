@@ -8,7 +8,6 @@ use crate::probe::Shown;
 
 /// A fact about one slot of a service.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-#[non_exhaustive]
 pub enum Signal {
     /// The last call of the probe with this ID has succeeded.
     Ready(u32),
@@ -36,7 +35,6 @@ pub enum Signal {
 
 /// How the canary has answered a request of a smoke test.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-#[non_exhaustive]
 pub enum SmokeAnswer {
     /// With a client error, or the request was a health check.
     Answered,

@@ -5,7 +5,6 @@ use super::Endpoint;
 
 /// A status at an endpoint.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct StatusLabel<'a> {
     /// For a gRPC call, the one that stands for its result.
     pub status: u16,

@@ -19,7 +19,6 @@ pub struct Traffic {
 
 /// The requests that one version served, either its own or those of one other version.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Flow {
     service: String,
     /// The version that served them.
@@ -56,7 +55,6 @@ pub struct FlowName<'a> {
 
 /// A request that was followed to its end.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct SampledRequest {
     /// The [`Fingerprint`] of its client.
     pub client: u32,

@@ -17,7 +17,6 @@ pub struct ReadyCheck {
 
 /// How a probe's call is made.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct ProbeOptions {
     scheme: Option<Scheme>,
     /// When it is repeated.
@@ -34,7 +33,6 @@ enum Scheme {
 /// When a probe repeats its call.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-#[non_exhaustive]
 pub enum Pace {
     /// For as long as the probe lasts. The last call is its result.
     #[default]

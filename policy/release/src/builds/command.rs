@@ -54,17 +54,6 @@ impl Slots {
         Ok(Some(next))
     }
 
-    /// These slots with their reservation as a lease, which is exclusive and ends with its owner's heartbeats.
-    #[must_use]
-    #[deprecated(
-        since = "0.4.0",
-        note = "the lease follows from a job's stage: use `JobTable::step`"
-    )]
-    pub const fn leased(mut self) -> Self {
-        self.last.kind = ChangeKind::Leased;
-        self
-    }
-
     /// The reservation, if it is a lease. [`JobTable::holder`](crate::jobs::JobTable::holder) has its job.
     #[must_use]
     pub const fn lease(&self) -> Option<&Reservation> {

@@ -9,7 +9,6 @@ use crate::machine::Release;
 /// Whether the home slot serves the stable build.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-#[non_exhaustive]
 pub enum HomeState {
     /// It does.
     Serving,

@@ -19,10 +19,10 @@ impl Slots {
         }
     }
 
-    /// These slots with other jobs, also in the form that a controller before 0.4.0 reads.
+    /// These slots with other jobs.
     #[must_use]
     pub fn with_job_table(mut self, table: JobTable) -> Self {
-        self.jobs = Jobs::of_table(&table);
+        self.jobs = Jobs::default();
         self.probing.take_if(|it| !it.includes_stable);
         if table.holder().is_some() && matches!(self.usage, Usage::Reserved(_)) {
             self.last.kind = ChangeKind::Leased;

@@ -9,7 +9,6 @@ use crate::duration::Moment;
 
 /// The stable slot of a service, written as `SERVICE SLOT SWAP CHANGE BUILD;`.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-#[non_exhaustive]
 pub struct SlotNote {
     /// The last swap of the slots. Notes are ordered by it, and then by their number of changes.
     pub swapped: Revision,

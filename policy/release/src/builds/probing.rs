@@ -18,7 +18,6 @@ const REMEMBERED: Millis = Millis::from_secs(10);
 
 /// The probes of a service.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Probing {
     /// When they began.
     pub since: Moment,
@@ -31,7 +30,6 @@ pub struct Probing {
 /// The result of a probe over all Envoys that have the slot's cluster.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-#[non_exhaustive]
 pub enum Readiness {
     /// None of them probes.
     #[default]

@@ -53,7 +53,6 @@ pub(super) struct Deployment {
 /// The first sign during a roll that its build fails, with the failed and all recent requests of that slot.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-#[non_exhaustive]
 pub enum RollFailure {
     /// The canary fails, and home would serve its users no better.
     Canary(Count),

@@ -2,7 +2,6 @@ use ombre_plan::share::Share;
 
 use super::*;
 use crate::machine::{MovePolicy, Pause, Phase};
-use crate::samples::{Counts, Sample};
 use crate::settings::Settings;
 
 /// Runs steps such as `a reserve 7`: the pipeline, its command, the build. Returns the slots, or the last refusal.
@@ -230,40 +229,4 @@ fn cut_or_malformed_notes_are_left_out() {
         assert_eq!(read(cut), cut.trim_end_matches(|it| it != ';'));
     }
     assert_eq!(read(";a;a b -1 2 ;a b 1 2 `c`;"), "a b 1 2 ;");
-}
-
-#[test]
-#[expect(deprecated, reason = "the released type keeps its behaviour")]
-fn stable_slot_fails_by_its_recent_errors() {
-    let after = |mut watch: StableWatch, ticks: &[(u64, u64)]| {
-        for (tick, &(errors, requests)) in (1..).zip(ticks) {
-            let sample = Sample::fresh(Counts {
-                requests,
-                errors,
-                ..Counts::default()
-            });
-            watch.observe(&sample, 0.01, Moment::from_unix_millis(tick * 10_000));
-        }
-        watch
-    };
-    let dead = after(StableWatch::default(), &[(99, 99)]).switched(Moment::default());
-    for (name, before, ticks, expected) in [
-        ("background errors", None, &[(20, 1000)][..], (false, false)),
-        ("dead and quiet", None, &[(1, 1); 5], (true, true)),
-        ("fails later", None, &[(0, 50), (50, 50)], (true, false)),
-        ("recovers", None, &[(50, 50), (0, 50)], (false, false)),
-        (
-            "no worse than the other",
-            Some(dead),
-            &[(50, 50)],
-            (true, false),
-        ),
-    ] {
-        let watch = after(before.unwrap_or_default(), ticks);
-        assert_eq!(
-            (watch.failing().is_some(), watch.is_worse()),
-            expected,
-            "{name}"
-        );
-    }
 }

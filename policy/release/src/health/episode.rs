@@ -41,7 +41,6 @@ const COMPARED: Share = Share::whole_percent(40);
 
 /// A fault of a version, and where its requests are.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Episode {
     /// What began it.
     pub fault: Fault,

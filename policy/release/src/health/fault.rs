@@ -32,7 +32,6 @@ const LATE: f64 = 1.5;
 
 /// What a trigger has found.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Fault {
     /// The trigger.
     pub cause: Cause,
@@ -47,7 +46,6 @@ pub struct Fault {
 /// The trigger of a [`Fault`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-#[non_exhaustive]
 pub enum Cause {
     /// `outage`.
     Outage,

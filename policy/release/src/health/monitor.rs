@@ -69,7 +69,6 @@ pub struct Monitor {
 
 /// What a version has done in a span of time.
 #[derive(Debug, Clone, Copy, Default, PartialEq)]
-#[non_exhaustive]
 pub struct Figures {
     /// The requests that it served, including those that it took over.
     pub requests: u64,

@@ -22,7 +22,6 @@ const SLOW_PER_ERROR: f64 = 20.0;
 /// Why a move was taken back.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-#[non_exhaustive]
 pub enum Setback {
     /// So many moved requests got an error, or a refusal that their own version does not give.
     Refused(Count),

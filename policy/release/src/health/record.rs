@@ -62,7 +62,6 @@ struct FailedSlots {
 
 /// How the candidate of a member is doing.
 #[derive(Debug, Clone, Copy)]
-#[non_exhaustive]
 pub struct MemberCandidate {
     pub(super) build: u32,
     pub(super) is_failing: bool,
@@ -73,7 +72,6 @@ pub struct MemberCandidate {
 
 /// A time in which the stable version served another version's requests.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Period {
     /// Its beginning.
     pub began: Moment,
@@ -83,7 +81,6 @@ pub struct Period {
 
 /// What operators are told about a version.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Notice {
     /// Its requests begin to move. This is no alert, because a restart does that too.
     Moved(Fault),

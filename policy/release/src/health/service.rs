@@ -19,7 +19,6 @@ const MAJORITY: u64 = 3;
 
 /// Who else looks after a version.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Oversight {
     /// Its guard and its alerts alone.
     Own,

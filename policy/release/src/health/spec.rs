@@ -4,7 +4,6 @@ use crate::settings::Settings;
 
 /// What a policy says about the health of a service.
 #[derive(Debug, Clone, PartialEq)]
-#[non_exhaustive]
 pub struct HealthSpec {
     /// Its `degrade` block.
     pub settings: Settings,
@@ -18,7 +17,6 @@ pub struct HealthSpec {
 
 /// What a policy says about one version.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct VersionSpec {
     /// Its name.
     pub name: String,
@@ -38,7 +36,6 @@ pub struct VersionSpec {
 
 /// The service that has the slots of a version.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct MemberSpec {
     /// Its name.
     pub service: String,

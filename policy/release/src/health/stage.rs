@@ -11,7 +11,6 @@ use super::tries::Reach;
 /// Where the requests of a failing version are.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-#[non_exhaustive]
 pub enum Stage {
     /// The stable version gets some clients: the first few, or as many as it has room for. This share stays.
     Moving(Share),

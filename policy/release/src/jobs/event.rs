@@ -7,7 +7,6 @@ use crate::duration::Millis;
 
 /// What a runner or an operator says. A job is named by its ID.
 #[derive(Debug, Clone)]
-#[non_exhaustive]
 pub enum Event<'a> {
     /// Time has passed, or the facts have changed.
     Tick,
@@ -44,7 +43,6 @@ pub enum Event<'a> {
 
 /// A job as its runner describes it.
 #[derive(Debug, Clone, Copy)]
-#[non_exhaustive]
 pub struct Applicant<'a> {
     /// Its ID.
     pub id: &'a str,
@@ -62,7 +60,6 @@ pub struct Applicant<'a> {
 
 /// What the slots and the Envoys allow a job that asks for the spare slot.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Offer {
     /// It can have the slot.
     Free,
@@ -78,7 +75,6 @@ pub enum Offer {
 
 /// What the controller does after a step. A command goes ahead unless it has to wait or is refused.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Effect {
     /// The runner asks again later.
     Wait(Wait),
@@ -96,7 +92,6 @@ pub enum Effect {
 
 /// What a runner waits for.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Wait {
     /// Its turn.
     Turn {
@@ -111,7 +106,6 @@ pub enum Wait {
 
 /// Why a runner or an operator is refused.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 #[expect(missing_docs, reason = "the messages say it")]
 pub enum Refusal {
     #[error(
@@ -138,7 +132,6 @@ pub enum Refusal {
 
 /// Why a job has the candidate rolled back.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum RollbackCause {
     /// The next job is a hotfix or an undo.
     Hotfix,
@@ -150,7 +143,6 @@ pub enum RollbackCause {
 
 /// What a job has done that the slots do not show.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Milestone {
     /// Envoys probe the slot at this URL.
     Probed(String),

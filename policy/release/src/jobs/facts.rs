@@ -9,7 +9,6 @@ use crate::roll_state::RollState;
 
 /// The state of a service before a step. [`Slots::job_facts`](crate::builds::Slots::job_facts) collects it.
 #[derive(Debug, Clone)]
-#[non_exhaustive]
 pub struct Facts<'a> {
     /// The stable build.
     pub(crate) stable: Option<&'a str>,
@@ -45,7 +44,6 @@ pub(crate) enum Spare<'a> {
 
 /// Which job may have the candidate rolled back.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-#[non_exhaustive]
 pub enum Takeover {
     /// None, because it is the stable build, and about to be home.
     Never,

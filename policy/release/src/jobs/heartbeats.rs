@@ -22,7 +22,6 @@ pub struct Heartbeats {
 
 /// The runners of one service that are alive.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Liveness {
     /// All of them, because the controller has not listened for a whole lease yet.
     Presumed,

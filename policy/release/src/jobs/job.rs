@@ -10,7 +10,6 @@ use crate::duration::Moment;
 
 /// One run of `ombre release` with a deploy command.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Job {
     /// The principal and the run of its runner.
     pub id: String,
@@ -31,7 +30,6 @@ pub struct Job {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, strum::IntoStaticStr)]
 #[serde(rename_all = "snake_case")]
 #[strum(serialize_all = "snake_case")]
-#[non_exhaustive]
 pub enum Kind {
     /// It waits for its turn.
     Normal,
@@ -45,7 +43,6 @@ pub enum Kind {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, strum::IntoStaticStr)]
 #[serde(rename_all = "snake_case")]
 #[strum(serialize_all = "snake_case")]
-#[non_exhaustive]
 pub enum Stage {
     /// Another job or release goes first.
     Queued {
@@ -80,7 +77,6 @@ pub enum Stage {
 /// The slot that a job waits for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-#[non_exhaustive]
 pub enum Target {
     /// The slot for a new build. Jobs get it in turn.
     Canary,
@@ -91,7 +87,6 @@ pub enum Target {
 /// Why a job ends.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-#[non_exhaustive]
 pub enum Outcome {
     /// Its build is stable, and at home if there is one.
     Promoted,
@@ -112,7 +107,6 @@ pub enum Outcome {
 /// What a job had when its runner fell silent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-#[non_exhaustive]
 pub enum Claim {
     /// A place in the queue.
     Place,
@@ -126,7 +120,6 @@ pub enum Claim {
 
 /// A smoke test, and what the canary has counted of it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct SmokeTest {
     pub(crate) token: SmokeToken,
     pub(super) reach: Reach,

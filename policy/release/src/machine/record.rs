@@ -91,7 +91,6 @@ pub struct BuildRecord {
 
 /// The candidate was healthy at one rate, and failed right after a step to another. Both are requests per second.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Saturation {
     /// As counted.
     pub healthy_rate: u64,

@@ -110,8 +110,7 @@ impl Walk {
             unseen: self.unseen,
             outside: self.outside,
         };
-        (self.release, self.actions) =
-            step_by(&self.release, &event, &context, Evidence::default());
+        (self.release, self.actions) = step(&self.release, &event, &context, Evidence::default());
         self
     }
 
@@ -436,7 +435,7 @@ fn cool_down_is_capped_and_jitter_only_adds() {
             unseen: 0,
             outside: Outside::default(),
         };
-        let (after, _) = step_by(&walk.release, &event, &context, Evidence::default());
+        let (after, _) = step(&walk.release, &event, &context, Evidence::default());
         let Phase::FailedBack { since, until, .. } = after.phase else {
             panic!("{:?}", after.phase);
         };
@@ -724,7 +723,7 @@ fn envoy_without_the_end_of_a_fail_back_raises_an_alert() {
                 outside: Outside::default(),
             };
             (walk.release, walk.actions) =
-                step_by(&walk.release, &Event::Clock, &context, Evidence::default());
+                step(&walk.release, &Event::Clock, &context, Evidence::default());
             walk.alerts()
         };
         let end = if confirms { 14 } else { 33 };
@@ -812,7 +811,7 @@ fn ramp_waits_until_enough_envoys_run_a_step() {
             unseen: 0,
             outside: Outside::default(),
         };
-        step_by(release, &clear, &context, Evidence::default())
+        step(release, &clear, &context, Evidence::default())
     };
     for (case, confirmed, share) in [
         ("all", Some(Share::FULL), 10),

@@ -2,7 +2,6 @@
 //! without the few users who would decide alone, and with abandoned requests as errors where a version hangs. Totals
 //! without rows pass unchanged. What is no reason to fail back, but to wait for a person, is in the [`Breakdown`].
 
-mod compat;
 mod hits;
 mod impatience;
 mod ledger;

@@ -45,7 +45,6 @@ pub struct LaneFilter {
 
 /// What is known of a lane from outside the release.
 #[derive(Clone, Copy, Debug, Default)]
-#[non_exhaustive]
 pub struct LaneFacts {
     /// Whether the versions that it leads to are monitored, and have had no recent fault.
     pub is_healthy: bool,

@@ -24,7 +24,6 @@ const DECISION_TIME: Millis = Millis::from_secs(25);
 
 /// What a preemption would mean for the candidate's users, from the best to the worst.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-#[non_exhaustive]
 pub enum WayBack {
     /// The stable version does no worse, or nobody sends requests.
     Safe,

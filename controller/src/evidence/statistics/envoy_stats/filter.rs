@@ -41,7 +41,7 @@ fn counters() -> String {
 
 /// The regular expression for what an Envoy has to push. It leaves out counters that were never raised, but always has
 /// the number of hosts: so a cluster without requests is known.
-pub fn pushed_filter() -> String {
+pub(crate) fn pushed_filter() -> String {
     let counters = counters();
     format!(
         "(cluster\\..+\\.({counters}|membership_total|membership_healthy|upstream_(cx|rq_pending|rq_active)_overflow)|vhost\\..+\\.route\\..+|server\\.(uptime|live)|server\\.state|http\\..+\\.no_cluster)"

@@ -462,7 +462,8 @@ async fn store(answer: &'static str) -> (Url, Asked) {
 async fn prometheus_is_queried_for_all_envoys() {
     let (url, asked) = store(ANSWER).await;
     let clients = Clients::new(None).unwrap();
-    let mut collector = Collector::of_prometheus(&clients, url, "", None).unwrap();
+    let mut collector =
+        Collector::of_prometheus(&clients, url, Default::default(), "", None).unwrap();
     let request = ScrapeRequest {
         clusters: Arc::new(vec!["c:80".to_owned()]),
         routes: Arc::default(),
@@ -523,7 +524,7 @@ async fn store_gets_the_credentials_in_the_files() {
         headers: file("headers", "X-Scope-OrgID: shop\n"),
     };
     let (clients, url) = (Clients::new(None).unwrap(), url.parse().unwrap());
-    let mut collector = Collector::of_store(&clients, url, files, "", None).unwrap();
+    let mut collector = Collector::of_prometheus(&clients, url, files, "", None).unwrap();
     let (request, envoys, clock) = (
         ScrapeRequest::default(),
         Envoys::default(),
@@ -542,7 +543,8 @@ async fn failed_query_is_reported() {
     let answer = r#"{"status":"error","error":"out of memory"}"#;
     let (url, _) = store(answer).await;
     let clients = Clients::new(None).unwrap();
-    let mut collector = Collector::of_prometheus(&clients, url, "", None).unwrap();
+    let mut collector =
+        Collector::of_prometheus(&clients, url, Default::default(), "", None).unwrap();
     let request = ScrapeRequest {
         clusters: Arc::default(),
         routes: Arc::default(),

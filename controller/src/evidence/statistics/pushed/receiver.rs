@@ -41,7 +41,7 @@ static REFUSED: LogLimit = LogLimit::new();
 
 /// Receives the statistics.
 #[derive(Clone)]
-pub struct Receiver {
+pub(crate) struct Receiver {
     /// Where they are kept.
     pub statistics: Arc<PushedStatistics>,
     /// Who may push.
@@ -58,7 +58,7 @@ struct Served {
 
 impl Receiver {
     /// The route of the service, for every address that Envoys use.
-    pub fn router(self) -> Router {
+    pub(crate) fn router(self) -> Router {
         let served = Served {
             receiver: self,
             places: Arc::new(Semaphore::new(AT_ONCE)),

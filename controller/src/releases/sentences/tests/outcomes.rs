@@ -268,5 +268,5 @@ fn routes_are_named_and_stay_text_in_metrics() {
         r#"ombre_release_concern{service="shop",concern="route"} 1"#,
         r#"ombre_release_concern{service="shop",concern="users"} 0"#,
     ];
-    assert_has(&page.text(&Metrics::default()), &lines);
+    assert_has(&page.text(&Metrics::default(), Vec::new()), &lines);
 }

@@ -8,7 +8,7 @@ use ombre_plan::targeting::{Condition, ConditionId, Input, MAX_DEPTH, Targeting}
 use super::checks::{Checks, shortened};
 use super::matchers::{KnownMatchers, Matchers};
 use crate::policy::names::check_name;
-use crate::raw::{RawAudience, RawCondition, WrittenService};
+use crate::raw::{RawAudience, RawCondition, RawService};
 use crate::report::Field;
 use crate::similar::similar;
 use crate::source::Files;
@@ -24,7 +24,7 @@ const CRAWLERS: &str = "crawlers";
 pub(super) struct Conditions<'r, 's> {
     /// The service's `audiences`.
     at: Field<'r>,
-    service: &'s WrittenService,
+    service: &'s RawService,
     checks: Checks<'s>,
     /// `None` for an audience with a mistake, which is reported once.
     named: BTreeMap<&'s str, Option<ConditionId>>,
@@ -40,7 +40,7 @@ pub(super) struct Conditions<'r, 's> {
 impl<'r, 's> Conditions<'r, 's> {
     pub(super) fn new(
         service_at: &Field<'r>,
-        service: &'s WrittenService,
+        service: &'s RawService,
         files: &'s dyn Files,
         known: &'s mut KnownMatchers,
     ) -> Self {

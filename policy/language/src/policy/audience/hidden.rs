@@ -8,7 +8,7 @@ use ombre_plan::targeting::{
     AudienceUse, Check, Condition, ConditionId, Effect, Matcher, Targeting, Test,
 };
 
-use crate::raw::{Hint, WrittenService};
+use crate::raw::{Hint, RawService};
 use crate::report::Field;
 
 /// Whether every request that meets one condition meets another. Each pair is decided once.
@@ -17,7 +17,7 @@ struct Implications<'t> {
     known: RefCell<HashMap<(ConditionId, ConditionId), bool>>,
 }
 
-pub(super) fn check(at: &Field<'_>, raw: &WrittenService, targeting: &Targeting) {
+pub(super) fn check(at: &Field<'_>, raw: &RawService, targeting: &Targeting) {
     let implications = Implications {
         targeting,
         known: RefCell::default(),

@@ -8,15 +8,11 @@ use ombre_release::settings::EvidenceSource;
 
 use crate::policy::goal;
 use crate::policy::names::header_name;
-use crate::raw::{JsonMode, ParsedDegrade, RawErrorRule, WrittenService};
+use crate::raw::{JsonMode, RawDegrade, RawErrorRule, RawService};
 use crate::report::Field;
 use crate::similar::similar;
 
-pub(super) fn options(
-    at: &Field<'_>,
-    raw: &ParsedDegrade,
-    service: &WrittenService,
-) -> CountingOptions {
+pub(super) fn options(at: &Field<'_>, raw: &RawDegrade, service: &RawService) -> CountingOptions {
     let evidence = raw.evidence.unwrap_or_default();
     if raw.json.is_some_and(|it| it != JsonMode::Off)
         && evidence.source == Some(EvidenceSource::Statistics)
@@ -45,7 +41,7 @@ pub(super) fn options(
     }
 }
 
-fn rule(at: &Field<'_>, raw: &RawErrorRule, service: &WrittenService) -> ErrorRule {
+fn rule(at: &Field<'_>, raw: &RawErrorRule, service: &RawService) -> ErrorRule {
     match (&raw.header, &raw.json) {
         (Some(_), Some(_)) => at.error("has both `header` and `json`: write an entry for each"),
         (None, None) if raw.status.is_none() => at.error("needs `status`, `header` or `json`"),

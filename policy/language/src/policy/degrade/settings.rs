@@ -11,13 +11,13 @@ use ombre_plan::share::Share;
 
 use crate::policy::check_url;
 use crate::raw::{
-    Disabled, ParsedDegrade, Percent, RawDrain, RawDrift, RawEvidence, RawFailBack, RawGuards,
+    Disabled, Percent, RawDegrade, RawDrain, RawDrift, RawEvidence, RawFailBack, RawGuards,
     RawOutage, RawRelative, RawScore, RawScorePart, RawSustained, RawSyncLog, RawVerify,
 };
 use crate::report::Field;
 
 /// Fills in the defaults and checks every number.
-pub(super) fn settings(at: &Field<'_>, raw: &ParsedDegrade) -> Settings {
+pub(super) fn settings(at: &Field<'_>, raw: &RawDegrade) -> Settings {
     let evidence = evidence(&at.key("evidence"), raw.evidence.unwrap_or_default());
     let sustained_raw = raw.sustained.unwrap_or_default();
     let (sustained, limits) = sustained(&at.key("sustained"), sustained_raw, &evidence);

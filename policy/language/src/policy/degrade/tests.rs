@@ -152,9 +152,6 @@ fn unknown_fields_are_refused() {
         r#"{"sustained":{"fro":"30s"}}"#,
         r#"{"sync_log":{"url":""}}"#,
     ] {
-        assert!(
-            serde_json::from_str::<ParsedDegrade>(json).is_err(),
-            "{json}"
-        );
+        assert!(serde_json::from_str::<RawDegrade>(json).is_err(), "{json}");
     }
 }

@@ -24,7 +24,6 @@ const OUTAGE: f64 = 0.5;
 
 /// A fault of the stable version that the candidate does not have.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct StableFault {
     /// All requests, or those of one endpoint.
     pub scope: Scope,

@@ -415,7 +415,7 @@ proptest! {
         let policy = policy(false);
         let context = Context { policy: &policy, now: at(world.now), jitter: Jitter::new(jitter), confirmed: None, circuits: Circuits::default(), recent: served(), unseen: 0, outside: Outside::default() };
         let request = CommandRequest { command: Command::Rollback { force: true }, actor: String::new(), reason: String::new(), expected: Expected::default(), gate: None, key: None };
-        let (after, _) = step_by(&world.walk.release, &Event::Command(request), &context, Evidence::default());
+        let (after, _) = step(&world.walk.release, &Event::Command(request), &context, Evidence::default());
         if let Phase::FailedBack { since, until, .. } = after.phase {
             let span = until.since(since);
             prop_assert!(span >= Millis::from_secs(300) && span <= Millis::from_secs(4320), "{span}");

@@ -9,7 +9,6 @@ use crate::tick::Sides;
 
 /// How the responses of the candidate differ at one endpoint.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct ContractChange {
     /// Its name.
     pub endpoint: String,

@@ -14,7 +14,6 @@ const MANY: usize = 16;
 
 /// What a verdict has compared.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Coverage {
     /// The sampled requests to the endpoints that were compared, among those to all that the stable version serves.
     pub requests: Count,

@@ -18,7 +18,6 @@ const NOTABLE: f64 = 4.0;
 
 /// What both builds did at each endpoint.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[non_exhaustive]
 pub struct EndpointTable {
     /// The IDs of the builds, or else the names of their versions.
     pub builds: Sides<String>,
@@ -38,7 +37,6 @@ pub struct EndpointTable {
 
 /// One endpoint. On a busy service, the counts are those of a sample of its users.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[non_exhaustive]
 pub struct EndpointRow {
     /// Its method and path. Clients choose the words.
     pub endpoint: String,
@@ -59,7 +57,6 @@ pub struct EndpointRow {
 
 /// An endpoint where a finding's answer is more common at the candidate.
 #[derive(Debug, Clone)]
-#[non_exhaustive]
 pub struct Culprit {
     /// Its name.
     pub endpoint: String,

@@ -13,7 +13,6 @@ const LEAST: u64 = 3;
 /// How far the evidence says that the split breaks the sessions of clients without a cookie.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-#[non_exhaustive]
 pub enum SplitSessions {
     /// Only such clients were refused. Too few sessions have begun at the candidate to show more.
     Possible,

@@ -21,7 +21,6 @@ const IN_USE: f64 = 0.005;
 
 /// What is known of a build since its release began.
 #[derive(Debug, Clone, Default, PartialEq)]
-#[non_exhaustive]
 pub struct Seen {
     /// Its failed requests, and all that were compared.
     pub failures: Count,

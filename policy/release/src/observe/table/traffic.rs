@@ -11,7 +11,6 @@ const ENOUGH: u64 = 20;
 /// The sampled requests of one version.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct Traffic {
     /// Health checks, monitors and preflights.
     pub probes: u64,
