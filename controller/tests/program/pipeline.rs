@@ -15,7 +15,7 @@ const EXPERIMENT: &str =
     "    experiment: { experiment: look, groups: [{ name: dark, weight: 100 }] }\n";
 
 /// Each command in an order in which it has something to answer, and its exit code.
-const COMMANDS: [(&str, &[&str], i32); 54] = [
+const COMMANDS: [(&str, &[&str], i32); 55] = [
     ("validate", &["policy.yaml"], 0),
     ("plan", &["policy.yaml"], 0),
     ("plan", &["next.yaml"], 2),
@@ -73,6 +73,7 @@ const COMMANDS: [(&str, &[&str], i32); 54] = [
     ("experiment stop", &["shop", "look"], 0),
     ("experiment resume", &["shop", "look"], 0),
     ("history", &[], 0),
+    ("releases", &[], 0),
     ("audit", &[], 0),
     ("console", &[], 0),
     (
