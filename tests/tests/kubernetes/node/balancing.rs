@@ -156,7 +156,8 @@ mod long {
                 kubectl -n ombre rollout status deployment/ombre",
             )
             .await?;
-            has_hosts(&site, 1).await?;
+            // Only the cluster of the Service is left.
+            has_hosts(&site, 0).await?;
             let log = node.shell("kubectl -n ombre logs deployment/ombre").await?;
             ensure!(log.contains("check the controller's ClusterRole"), log);
             node.shell("grep -v '\"resourceVersion\"' role.json | kubectl replace --field-manager=helm -f -").await?;
@@ -164,7 +165,7 @@ mod long {
 
             site.values["gateway"]["balance"] = json!("services");
             site.helm(&format!("{CHART} --force-conflicts")).await?;
-            has_hosts(&site, 1).await?;
+            has_hosts(&site, 0).await?;
             loses_nothing(load).await.map(drop)
         })
         .await
