@@ -33,6 +33,15 @@ const MAX_RESTARTS: u8 = 2;
 type Transition = (Stage, Option<(Wait, Duration)>);
 
 pub(super) fn advance(view: &View<'_>) -> Option<Step> {
+    // A failover of the old build would take the users who try the new pods.
+    let stable_build = arrived_build(view);
+    if stable_build.is_some() && stable_build != view.record.stable_build {
+        let record = Record {
+            stable_build,
+            ..view.record.clone()
+        };
+        return Some(view.targets.record(&record).into());
+    }
     if let Some(promoted) = view.overtaken() {
         return catch_up(view, Template::new(&promoted));
     }
@@ -318,8 +327,14 @@ fn promote(view: &View<'_>, canary: &Canary) -> Option<Transition> {
         .then(|| (Stage::Promoting(canary.clone()), drained))
 }
 
+/// The ID of the promoted build, once the user's Deployment awaits its users.
+pub(super) fn arrived_build(view: &View<'_>) -> Option<String> {
+    let canary = view.record.stage.canary()?;
+    awaits_users(view).then(|| canary.build.id())
+}
+
 /// Whether the user's Deployment runs the promoted template at full size, or a later one that a person has resumed.
-pub(super) fn awaits_users(view: &View<'_>) -> bool {
+fn awaits_users(view: &View<'_>) -> bool {
     match view.overtaken() {
         Some(promoted) if view.stable.is_paused() => {
             let revision = revision(&promoted);

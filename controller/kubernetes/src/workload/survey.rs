@@ -35,6 +35,8 @@ struct Claim {
     spec: Workload,
     is_deleted: bool,
     has_rollout: bool,
+    /// The ID of the stable build in that rollout.
+    stable_build: Option<String>,
 }
 
 /// What follows for one Deployment.
@@ -68,6 +70,10 @@ impl Claims {
                 spec: origin.spec.workload?,
                 is_deleted: !exists(&release),
                 has_rollout: matches!(origin.track, Some(Track::Releasing(_))),
+                stable_build: match origin.track {
+                    Some(Track::Releasing(build)) => build.stable,
+                    _ => None,
+                },
                 release,
             })
         });
@@ -318,7 +324,8 @@ fn retried(targets: Targets<'_>, release: String) -> Record {
 
 fn follow(view: &View<'_>, owner: Option<&Claim>) -> Plan {
     let report = report::of(view);
-    let state = match stages::awaits_users(view) {
+    let in_force = owner.and_then(|it| it.stable_build.as_ref());
+    let state = match stages::arrived_build(view).is_some_and(|it| in_force == Some(&it)) {
         true => Some(PodState::Replaced),
         false => capacity::is_lowered(view).then_some(PodState::Lowered),
     };

@@ -92,6 +92,11 @@ mod long {
         repository.stalls("Progressing Undecided").await?;
         let kubelet = &repository.team.kubelet;
         kubelet.set_faults("checkout:broken", failing(0.0)).await;
+        repository
+            .team
+            .shop
+            .shows(CHECKOUT, "Promoted Promoted")
+            .await?;
         // The Deployment's new pods start with the fault of their image.
         repository.stalls("Finishing StableFailing").await?;
         kubelet.set_faults("checkout:broken", failing(0.0)).await;

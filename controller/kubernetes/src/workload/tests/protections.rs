@@ -186,6 +186,14 @@ fn promoted_build_keeps_its_id() {
     let mut run = committed(Hold::Admission, "v1", "Progressing");
     let versions = service(&run)["versions"].take();
     assert_ne!(versions[0]["build_id"], versions[1]["build_id"]);
+    // That ends a failover, before any user tries the new pods.
+    run.way_home = WayBack::Worse;
+    run.until("Finishing StableFailing");
+    assert_eq!(
+        service(&run)["versions"][0]["build_id"],
+        versions[1]["build_id"]
+    );
+    run.way_home = WayBack::Safe;
     run.until("Stable Stable");
     let stable = service(&run)["versions"][0].take();
     assert_eq!(stable["build_id"], versions[1]["build_id"]);

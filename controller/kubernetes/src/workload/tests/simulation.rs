@@ -290,7 +290,7 @@ impl Simulation {
         if self
             .traffic
             .as_ref()
-            .is_none_or(|(known, _)| *known != build)
+            .is_none_or(|(known, _)| known.id() != build.id())
         {
             let traffic = Traffic {
                 build: build.id(),
