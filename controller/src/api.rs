@@ -11,7 +11,6 @@ pub(crate) mod commands;
 mod console;
 pub(crate) mod decisions;
 pub(crate) mod delivery;
-pub(crate) mod deprecated;
 mod endpoints;
 mod envoy_views;
 pub(crate) mod errors;

@@ -27,7 +27,7 @@ pub(crate) struct DecisionsResponse {
     /// Overrides that have no effect under this policy, and why.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schema(value_type = Vec<schemas::Problem>, required = false)]
-    pub(super) without_effect: Vec<Problem>,
+    without_effect: Vec<Problem>,
 }
 
 /// `GET /v1/decisions`.

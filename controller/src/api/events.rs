@@ -20,10 +20,10 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 use utoipa::IntoParams;
 
+use super::App;
 use super::auth::proof::{self, Lookup, SignIn};
 use super::auth::verbs;
 use super::errors::{ApiError, Invalid};
-use super::{App, deprecated};
 use crate::access::rules::AccessRules;
 use crate::access::{Access, Principal};
 use crate::notify::BusEvent;
@@ -44,7 +44,7 @@ pub(crate) struct EventsQuery {
 /// `GET /v1/events`.
 #[utoipa::path(get, path = "/v1/events", operation_id = "events", tag = "releases",
     params(EventsQuery),
-    responses((status = 200, description = "streams the server-sent events `begun`, `transition`, `promoted`, `gate`, `alert`, `command` (followed by the deprecated `order`), `refused`, `edit`, `breaker`, `takeover` and `recording`; `missed` counts the events that a slow client lost, which `GET /v1/history` still has", body = String, content_type = "text/event-stream"), Invalid))]
+    responses((status = 200, description = "streams the server-sent events `begun`, `transition`, `promoted`, `gate`, `alert`, `command`, `refused`, `edit`, `breaker`, `takeover` and `recording`; `missed` counts the events that a slow client lost, which `GET /v1/history` still has", body = String, content_type = "text/event-stream"), Invalid))]
 pub(crate) async fn stream(
     State(app): State<App>,
     Extension(principal): Extension<Arc<Principal>>,
@@ -128,10 +128,7 @@ impl Subscription {
                 return None;
             };
             match received {
-                Ok(event) if self.is_visible(&event) => {
-                    self.queued = deprecated::renamed_event(&event);
-                    return Some(sse(&event));
-                }
+                Ok(event) if self.is_visible(&event) => return Some(sse(&event)),
                 Ok(_) => {}
                 Err(RecvError::Lagged(missed)) => {
                     return Some(Event::default().event("missed").data(missed.to_string()));
@@ -159,7 +156,5 @@ impl Subscription {
 }
 
 fn sse(event: &BusEvent) -> Event {
-    Event::default()
-        .event(&event.kind)
-        .data(event.rendered(deprecated::event_text))
+    Event::default().event(&event.kind).data(event.text())
 }

@@ -9,9 +9,9 @@ use axum::http::header;
 use axum::response::{IntoResponse, Response};
 use strum::VariantArray;
 
+use super::App;
 use super::errors::{ApiError, Unavailable};
 use super::metrics_page::MetricsPage;
-use super::{App, deprecated};
 use crate::access::Principal;
 use crate::envoys::EnvoyCounts;
 use crate::policies::publish::PublisherStatus;
@@ -84,7 +84,7 @@ pub(crate) async fn metrics(State(app): State<App>) -> Response {
     };
     let kind = "application/openmetrics-text; version=1.0.0; charset=utf-8";
     let health = app.health(Detail::Current, |_| true);
-    let text = deprecated::metrics::added_to(&page.text(&app.metrics, health));
+    let text = page.text(&app.metrics, health);
     ([(header::CONTENT_TYPE, kind)], text).into_response()
 }
 

@@ -1,18 +1,15 @@
 //! The routes, each with the permission that it needs. The router, the OpenAPI document and the permissions come from
 //! the same list, so that none has a route that another one lacks.
 
-use axum::routing::{MethodRouter, get};
 use utoipa_axum::router::{OpenApiRouter, UtoipaMethodRouter};
 use utoipa_axum::routes;
 
 use super::auth::permissions::{Needs, Permissions, Scope};
 use super::auth::{session, session_start};
-use super::deprecated::answers;
 use super::{
-    App, audit, builds, command_preview, commands, console, decisions, delivery, deprecated,
-    endpoints, events, experiments, explain, fleet, goal_events, health, history, jobs,
-    observations, ofrep, openapi, outcomes, overrides, policy, preview, recover, release_log,
-    series, services, status, sync_log,
+    App, audit, builds, command_preview, commands, console, decisions, delivery, endpoints, events,
+    experiments, explain, fleet, goal_events, health, history, jobs, observations, ofrep, openapi,
+    outcomes, overrides, policy, preview, recover, release_log, series, services, status, sync_log,
 };
 use crate::access::Permission::{
     self, Administer, Deliver, Evaluate, Metrics, Open, Operate, Read, ReadSyncLog, Readiness,
@@ -35,27 +32,21 @@ pub(super) struct Routes {
 /// All routes.
 pub(super) fn all() -> Routes {
     use Scope::{All, Any, Path};
-    let status = served_by(routes!(status::status), get(answers::status));
-    let releases = served_by(routes!(services::list), get(answers::releases));
-    let release = served_by(routes!(services::one), get(answers::release));
-    let history = served_by(routes!(history::get), get(answers::history));
-    let decisions = served_by(routes!(decisions::get), get(answers::decisions));
-    let document = served_by(routes!(openapi::document), get(answers::openapi));
     Routes::new(OpenApiRouter::with_openapi(openapi::head()))
         .add(Deliver, Any, routes!(delivery::long_poll))
         .add(Deliver, Any, routes!(outcomes::post))
         .add(Deliver, Any, routes!(observations::report))
         .add_to_leader(Administer, All, routes!(recover::post))
-        .add_to_leader(Read, Any, status)
+        .add_to_leader(Read, Any, routes!(status::status))
         .add_to_leader(Read, Any, routes!(status::envoys))
         .add_to_leader(Read, All, routes!(policy::get))
         .add_to_leader(Read, Any, routes!(preview::post))
-        .add_to_leader(Read, Any, decisions)
+        .add_to_leader(Read, Any, routes!(decisions::get))
         .add_to_leader(Read, Any, routes!(overrides::get))
         .add_to_leader(Operate, Any, routes!(overrides::patch))
-        .add_to_leader(Read, Any, releases)
+        .add_to_leader(Read, Any, routes!(services::list))
         .add_to_leader(Read, All, routes!(services::clusters))
-        .add_to_leader(Read, Path, release)
+        .add_to_leader(Read, Path, routes!(services::one))
         .add_to_leader(Read, Any, routes!(fleet::get))
         .add_to_leader(Read, Path, routes!(series::get))
         .add_to_leader(Read, Path, routes!(endpoints::get))
@@ -75,7 +66,7 @@ pub(super) fn all() -> Routes {
         .add(Track, Path, routes!(goal_events::amend))
         .add(Evaluate, Any, routes!(ofrep::one))
         .add(Evaluate, Any, routes!(ofrep::all))
-        .add(Read, Any, history)
+        .add(Read, Any, routes!(history::get))
         .add(Read, Any, routes!(release_log::get))
         .add(Administer, All, routes!(audit::get))
         .add(Read, Any, routes!(events::stream))
@@ -90,15 +81,7 @@ pub(super) fn all() -> Routes {
         .add(Open, Any, routes!(health::alive))
         .add(Readiness, Any, routes!(health::readiness))
         .add(Metrics, All, routes!(health::metrics))
-        .add(Read, Any, document)
-        .add_to_leader(Read, Any, routes!(deprecated::routes::nodes))
-        .add_to_leader(Operate, Path, routes!(deprecated::routes::order))
-        .add_to_leader(Operate, Any, routes!(deprecated::decisions::put))
-}
-
-/// A documented route with a handler that wraps its own.
-fn served_by(route: Route, handler: MethodRouter<App>) -> Route {
-    (route.0, route.1, handler)
+        .add(Read, Any, routes!(openapi::document))
 }
 
 /// The routes for Envoys.

@@ -5,12 +5,10 @@ use std::io::Write;
 use std::path::PathBuf;
 
 use anyhow::Context;
-use clap::builder::ArgPredicate::IsPresent;
 use serde_json::json;
 
 use super::controller_client::{ControllerArgs, ControllerClient};
 use super::output::OutputFormat;
-use crate::api::deprecated::evidence;
 
 /// `ombre record`.
 #[derive(Clone, Debug, clap::Args)]
@@ -19,42 +17,26 @@ pub(crate) struct RecordArgs {
     #[command(flatten)]
     pub at: ControllerArgs,
     /// The file to append to.
-    #[arg(
-        long,
-        value_name = "FILE",
-        required = false,
-        required_unless_present = "evidence"
-    )]
-    #[arg(default_value_if("evidence", IsPresent, "-"))]
+    #[arg(long, value_name = "FILE")]
     pub recording: PathBuf,
-    /// Deprecated: use `--recording`. Records only each release's statistics, without commands.
-    #[arg(long, value_name = "FILE", conflicts_with = "recording")]
-    pub evidence: Option<PathBuf>,
 }
 
 /// Appends the recording line by line until the controller stops or the command is interrupted.
 pub(crate) fn run(args: &RecordArgs, output: OutputFormat) -> anyhow::Result<()> {
     let client = ControllerClient::new(&args.at)?;
-    let target = args.evidence.as_ref().unwrap_or(&args.recording);
-    let path = target.display().to_string();
+    let path = args.recording.display().to_string();
     let mut file = fs::OpenOptions::new()
         .append(true)
         .create(true)
-        .open(target)
+        .open(&args.recording)
         .with_context(|| format!("`{path}` cannot be written"))?;
     output.remark(format_args!("recording to `{path}`; press Ctrl-C to stop"));
     let mut events = RecordingEvents::default();
     let mut lines: u64 = 0;
     client.follow("/v1/events?recording=true", |part| {
-        for recorded in events.read(part) {
-            let converted = match args.evidence {
-                Some(_) => evidence::lines(&recorded)?,
-                None => vec![recorded],
-            };
-            for line in converted {
-                writeln!(file, "{line}").with_context(|| format!("`{path}`"))?;
-                lines += 1;
-            }
+        for line in events.read(part) {
+            writeln!(file, "{line}").with_context(|| format!("`{path}`"))?;
+            lines += 1;
         }
         Ok(())
     })?;

@@ -21,7 +21,7 @@ use ombre_xds::resources::FilterCode;
 use tokio::sync::watch;
 
 use super::embedded;
-use crate::api::{SignIn, deprecated};
+use crate::api::SignIn;
 use crate::envoys::xds::Xds;
 use crate::evidence::collector::Collector;
 use crate::evidence::pushed::PushedStatistics;
@@ -113,7 +113,6 @@ fn open(args: ServeArgs, kubernetes: Option<(Client, Settings)>) -> anyhow::Resu
     let secret = args.webhook_secret_file.as_deref();
     let gates = GateClient::new(&clients, secret)?;
     let events = webhooks(&clients, &args.webhooks, secret, &metrics)?.into_iter();
-    let events = events.map(|webhook| webhook.rendering(deprecated::event_text));
     let channels = args
         .console
         .slack

@@ -1,17 +1,17 @@
 //! `ombre simulate`: runs the release loop over a recording and prints when releases would have moved, and why.
 
+mod evidence;
+
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail};
-use clap::builder::ArgPredicate::IsPresent;
 use ombre_language::policy::SlotTables;
 use ombre_release::fleet::ReleaseSpec;
 
 use super::output::OutputFormat;
-use crate::api::deprecated::{evidence, fields};
 use crate::policies::compiled::Compiled;
 use crate::releases::recording::Line;
 use crate::releases::simulation::Simulation;
@@ -23,32 +23,22 @@ pub(crate) struct SimulateArgs {
     #[arg(long = "policy", value_name = "FILE", required = true)]
     pub policies: Vec<PathBuf>,
     /// The recording to replay, as written by `ombre record`: one JSON object per line, in time order.
-    #[arg(
-        long,
-        value_name = "FILE",
-        required = false,
-        required_unless_present = "evidence"
-    )]
-    #[arg(default_value_if("evidence", IsPresent, "-"))]
+    #[arg(long, value_name = "FILE")]
     pub recording: PathBuf,
-    /// Deprecated: use `--recording`.
-    #[arg(long, value_name = "FILE", conflicts_with = "recording")]
-    pub evidence: Option<PathBuf>,
 }
 
 /// Prints what would have happened.
 pub(crate) fn run(args: &SimulateArgs, output: OutputFormat) -> anyhow::Result<()> {
     let compiled = Compiled::from_files(&args.policies, &SlotTables::default())?;
     let mut simulation = Simulation::new(&compiled.policy);
-    let path = args.evidence.as_ref().unwrap_or(&args.recording);
     let releases = compiled.policy.planned_releases();
-    let recording = || lines(path, &releases);
+    let recording = || lines(&args.recording, &releases);
     for line in recording()? {
         simulation.expect(&line?);
     }
     for line in recording()? {
         for event in simulation.take(line?) {
-            output.print_next(&fields::SIMULATED.added_to(&event), &event)?;
+            output.print_next(&event, &event)?;
         }
     }
     Ok(())

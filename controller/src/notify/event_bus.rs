@@ -50,9 +50,9 @@ impl BusEvent {
         Self::new("recording", data)
     }
 
-    /// `data` as text. The first call renders it, however many thousand clients get it.
-    pub(crate) fn rendered(&self, render: fn(&Value) -> String) -> &str {
-        self.text.get_or_init(|| render(&self.data))
+    /// `data` as JSON. The first call renders it, however many thousand clients get it.
+    pub(crate) fn text(&self) -> &str {
+        self.text.get_or_init(|| self.data.to_string())
     }
 
     fn new(kind: &str, data: Value) -> Self {

@@ -25,7 +25,7 @@ use crate::logging::LogLimit;
 use crate::metrics::{DeliveryResult, Metrics};
 use crate::notify::BusEvent;
 use crate::notify::signing::{Secret, signed};
-use sink::{Presentation, SignedEvents, Sink};
+use sink::{SignedEvents, Sink};
 pub(crate) use slack::{Channel, Verbosity};
 
 const TIME_LIMIT: Duration = Duration::from_secs(5);
@@ -39,7 +39,7 @@ static REFUSED: LogLimit = LogLimit::new();
 #[derive(Clone)]
 pub(crate) struct Webhook {
     sink: Arc<dyn Sink>,
-    presentation: Presentation,
+    console: Option<Url>,
     client: Client,
     url: Url,
     secret: Option<Secret>,
@@ -102,10 +102,7 @@ fn build(
         metrics.webhook(&origin(url));
         Webhook {
             sink: Arc::clone(&sink),
-            presentation: Presentation {
-                render: Value::to_string,
-                console: None,
-            },
+            console: None,
             client: client.clone(),
             url: url.clone(),
             secret: secret.cloned(),
@@ -116,17 +113,10 @@ fn build(
 }
 
 impl Webhook {
-    /// Renders events with this function. Messages for Slack stay as they are.
-    #[must_use]
-    pub(crate) fn rendering(mut self, render: fn(&Value) -> String) -> Self {
-        self.presentation.render = render;
-        self
-    }
-
     /// Links messages for Slack to the console at this address.
     #[must_use]
     pub(crate) fn linking(mut self, console: Option<&Url>) -> Self {
-        self.presentation.console = console.cloned();
+        self.console = console.cloned();
         self
     }
 
@@ -166,8 +156,8 @@ impl Webhook {
 
     /// A sink may read the history, which blocks.
     async fn body(&self, event: Arc<BusEvent>) -> Option<String> {
-        let (sink, presentation) = (Arc::clone(&self.sink), self.presentation.clone());
-        spawn_blocking(move || sink.body(&event, &presentation))
+        let (sink, console) = (Arc::clone(&self.sink), self.console.clone());
+        spawn_blocking(move || sink.body(&event, console.as_ref()))
             .await
             .ok()?
     }

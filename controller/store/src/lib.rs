@@ -62,7 +62,6 @@ pub use tables::series::{SERIES_RETENTION, SeriesRow};
 pub use tables::serving_envoys::EnvoyName;
 pub use tables::sessions::{SessionKind, StoredSession};
 pub use tables::sync_log::{Backlog, Change, Logged, PendingChange};
-pub use take_over::state_file::{FAR_AWAY, REASON as IMPORT_REASON};
 
 /// The most connections for reads, beside the one for writes.
 const READERS: usize = 6;

@@ -14,6 +14,7 @@ use tokio::time::sleep;
 use super::facts::{self, Facts};
 use super::fixtures::{self, TRANSCRIPT, Transcript, list, name, output, releases};
 use super::installation::Installation;
+use super::removed::translated;
 use super::{adoption, failovers};
 
 /// The most missing facts that a report lists for one step.
@@ -30,11 +31,6 @@ macro_rules! replays {
             use super::*;
 
             #[tokio::test(flavor = "multi_thread")]
-            async fn routes_commands_and_metrics_answer_as_released() -> Result<()> {
-                check_archives($release, "scenario").await
-            }
-
-            #[tokio::test(flavor = "multi_thread")]
             async fn stored_state_opens_whole_and_moves_no_user() -> Result<()> {
                 check_archives($release, "state.").await
             }
@@ -46,10 +42,16 @@ macro_rules! replays {
         async fn envoy_starts_from_a_released_last_known() -> Result<()> {
             check_last_known(RELEASES).await
         }
+    };
+    (@scenario $release:literal) => {
+        #[tokio::test(flavor = "multi_thread")]
+        async fn routes_commands_and_metrics_answer_as_released() -> Result<()> {
+            check_archives($release, "scenario").await
+        }
 
         #[tokio::test(flavor = "multi_thread")]
-        async fn released_envoy_configurations_route() -> Result<()> {
-            check_envoy_configurations(RELEASES).await
+        async fn envoy_configurations_route() -> Result<()> {
+            check_envoy_configurations($release).await
         }
     };
     (@init $release:literal) => {
@@ -91,7 +93,7 @@ macro_rules! replays {
 replays! {
     of_2df4c3a: "2df4c3a",
     of_5aaa92b: "5aaa92b" + init + migrated + postgres + failovers,
-    latest: "1063fe3" + init + migrated + postgres + failovers,
+    latest: "1063fe3" + scenario + init + migrated + postgres + failovers,
 }
 
 mod long {
@@ -147,6 +149,7 @@ async fn stored_declaration_reaches_the_verdict() -> Result<()> {
 fn contents(release: &Path) -> String {
     let mut contents = name(release);
     for (part, prefix) in [
+        ("scenario", "scenario"),
         ("init", "init"),
         ("migrated", "state-from-"),
         ("postgres", "state-postgres"),
@@ -205,29 +208,21 @@ fn released_policies_are_valid() -> Result<()> {
     Ok(())
 }
 
-async fn check_envoy_configurations(releases: &[&str]) -> Result<()> {
-    let mut tried = BTreeSet::new();
-    for release in releases.iter().map(|it| fixtures::root().join(it)) {
-        for config in list(&release.join("envoy"), "")? {
-            // Many are the same in several releases, apart from their comments.
-            let text = fs::read_to_string(&config)?;
-            let lines = text.lines().filter(|it| !it.trim_start().starts_with('#'));
-            if !tried.insert(String::from_iter(lines)) {
-                continue;
-            }
-            let routes = async {
-                let dir = fixtures::unpack(&release.join("scenario.tar.gz"))?;
-                let installation = Installation::start(dir, &config).await?;
-                let answer = installation.ask("GET /shop/a x-api-version:v2.0").await?;
-                let served = [answer.get("status"), answer.get("version")];
-                ensure!(
-                    served == [Some(&200.into()), Some(&"v2".into())],
-                    "{answer}"
-                );
-                Ok(())
-            };
-            routes.await.context(config.display().to_string())?;
-        }
+async fn check_envoy_configurations(release: &str) -> Result<()> {
+    let release = fixtures::root().join(release);
+    for config in list(&release.join("envoy"), "")? {
+        let routes = async {
+            let dir = fixtures::unpack(&release.join("scenario.tar.gz"))?;
+            let installation = Installation::start(dir, &config).await?;
+            let answer = installation.ask("GET /shop/a x-api-version:v2.0").await?;
+            let served = [answer.get("status"), answer.get("version")];
+            ensure!(
+                served == [Some(&200.into()), Some(&"v2".into())],
+                "{answer}"
+            );
+            Ok(())
+        };
+        routes.await.context(config.display().to_string())?;
     }
     Ok(())
 }
@@ -252,7 +247,11 @@ async fn replay(release: &Path, archive: &Path) -> Result<Vec<String>> {
     let superseded = fs::read_to_string(release.join("superseded.txt")).unwrap_or_default();
     let mut installation = Installation::start(dir, &release.join("envoy/envoy.yaml")).await?;
     let mut broken = Vec::new();
-    for (step, mut recorded) in transcript {
+    for (step, recorded) in transcript {
+        let Some(step) = translated(&step) else {
+            continue;
+        };
+        let mut recorded: Facts = recorded.iter().filter_map(|it| translated(it)).collect();
         // A judgement has this part once a request of the release is reported, which the scenario does not wait for.
         if step.starts_with("POST /v1/services/shop/") && recorded.contains("$.judgement.breakdown")
         {

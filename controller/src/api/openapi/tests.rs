@@ -23,7 +23,6 @@ const OPERATIONS: &[&str] = &[
     "GET /v1/fleet",
     "GET /v1/history",
     "GET /v1/history/releases",
-    "GET /v1/nodes",
     "GET /v1/openapi.json",
     "GET /v1/overrides",
     "GET /v1/policy",
@@ -56,11 +55,9 @@ const OPERATIONS: &[&str] = &[
     "POST /v1/services/{service}/events/{action}",
     "POST /v1/services/{service}/experiments/{experiment}/commands",
     "POST /v1/services/{service}/jobs/cancel",
-    "POST /v1/services/{service}/orders",
     "POST /v1/services/{service}/sync-log",
     "POST /v1/session",
     "POST /v1/session/link",
-    "PUT /v1/decisions",
 ];
 
 async fn document(fixture: &Fixture) -> Value {
@@ -108,11 +105,6 @@ async fn document_is_valid_and_complete() {
         assert!(operation["responses"][success].is_object(), "{name}");
     }
     resolve_all(&document, &document);
-    let deprecated = operations.values().filter(|it| it["deprecated"] == true);
-    let deprecated: Vec<_> = deprecated.map(|it| &it["operationId"]).collect();
-    assert_eq!(deprecated, ["nodes", "order", "put_decisions"]);
-    let status = &document["components"]["schemas"]["Status"]["properties"];
-    assert_eq!(status["nodes"]["deprecated"], true);
 }
 
 /// Checks that every reference has a target.
@@ -279,12 +271,6 @@ async fn answers_match_the_document() {
         ),
         ("GET /v1/overrides", "/v1/overrides", none()),
         ("GET /v1/decisions", "/v1/decisions", none()),
-        (
-            "PUT /v1/decisions",
-            "/v1/decisions",
-            json!({ "services": { "shop": { "weight": 7 } } }),
-        ),
-        ("GET /v1/nodes", "/v1/nodes", none()),
         ("GET /v1/policy", "/v1/policy", none()),
         ("GET /v1/status", "/v1/status", none()),
         ("GET /v1/envoys", "/v1/envoys", none()),

@@ -341,17 +341,3 @@ async fn event_stream_ends_with_the_access_of_its_client() {
     assert_eq!(timeout(SOON, ended).await.expect("an end"), "");
     assert_eq!(fixture.app.releases.events.subscribers(), 1, "bob's stays");
 }
-
-#[tokio::test]
-async fn deprecated_put_stays_within_own_services() {
-    let members = ["shop", "pay"].map(|name| member(name, Role::Operator, &[name]));
-    let fixture = Fixture::releasing().await.with_members(members.into());
-    let put = async |name, body| fixture.ask(name, "PUT", "/v1/decisions", body).await;
-    let shop = json!({ "services": { "shop": { "weight": 7, "disabled_routes": ["shop"] } } });
-    assert_eq!(put("pay", &shop).await.status(), StatusCode::FORBIDDEN);
-    assert_eq!(put("shop", &shop).await.status(), StatusCode::OK);
-    let (before, nothing) = (fixture.revision(Kind::Decisions), json!({}));
-    let answer = read_json(put("pay", &nothing).await).await;
-    assert_eq!(answer["released"], json!({ "services": {} }));
-    assert_eq!(fixture.revision(Kind::Decisions), before);
-}

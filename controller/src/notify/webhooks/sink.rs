@@ -10,7 +10,7 @@ use crate::notify::BusEvent;
 
 pub(super) trait Sink: Send + Sync {
     /// The request's body. `None` skips the event.
-    fn body(&self, event: &BusEvent, presentation: &Presentation) -> Option<String>;
+    fn body(&self, event: &BusEvent, console: Option<&Url>) -> Option<String>;
 
     /// The least time between two requests.
     fn pace(&self) -> Duration {
@@ -23,19 +23,11 @@ pub(super) trait Sink: Send + Sync {
     }
 }
 
-/// How the controller presents events. Each sink uses what it needs.
-#[derive(Clone)]
-pub(super) struct Presentation {
-    /// Writes an event as the API does.
-    pub(super) render: fn(&Value) -> String,
-    pub(super) console: Option<Url>,
-}
-
 /// Gets every event, as the API has it.
 pub(super) struct SignedEvents;
 
 impl Sink for SignedEvents {
-    fn body(&self, event: &BusEvent, presentation: &Presentation) -> Option<String> {
-        Some((presentation.render)(&event.data))
+    fn body(&self, event: &BusEvent, _: Option<&Url>) -> Option<String> {
+        Some(event.text().to_owned())
     }
 }

@@ -15,7 +15,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::rejection::Rejection;
-use super::sink::{Presentation, Sink};
+use super::sink::Sink;
 use crate::access::ServicePatterns;
 use crate::notify::BusEvent;
 use crate::release_log::{self, Dismissal};
@@ -65,9 +65,9 @@ impl Default for Channel {
 }
 
 impl Sink for Channel {
-    fn body(&self, event: &BusEvent, presentation: &Presentation) -> Option<String> {
+    fn body(&self, event: &BusEvent, console: Option<&Url>) -> Option<String> {
         let entry = HistoryEntry::deserialize(&event.data).ok()?;
-        self.message(&entry, presentation.console.as_ref())
+        self.message(&entry, console)
     }
 
     fn pace(&self) -> Duration {

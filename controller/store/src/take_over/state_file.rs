@@ -25,10 +25,10 @@ const FORMAT: i64 = 1;
 /// What is left in its place: earlier releases refuse another format than theirs.
 pub(super) const MOVED: &str = r#"{"format":2,"moved_to":"ombre.db"}"#;
 /// A freeze lasted until a person ended it. It still does: this is 2100-01-01.
-pub const FAR_AWAY: Moment = Moment::from_unix_millis(4_102_444_800_000);
+const FAR_AWAY: Moment = Moment::from_unix_millis(4_102_444_800_000);
 const ACTOR: &str = "ombre";
 /// The reason of imported overrides. Stores contain it, so it cannot change.
-pub const REASON: &str = "taken over from state.json";
+pub(crate) const REASON: &str = "taken over from state.json";
 
 #[derive(Deserialize)]
 struct Head {

@@ -51,7 +51,7 @@ impl Recording {
                 .flatten();
             let filter = sources.find(|source| source["url"] == "filter");
             ensure!(
-                filter.is_some_and(|it| it["proxies"] == envoys),
+                filter.is_some_and(|it| it["envoys"] == envoys),
                 "{services:#}"
             );
             Ok(())

@@ -1,16 +1,16 @@
-//! The file of `--evidence`: one line for each service and tick, and no commands.
+//! Reads the recordings that `ombre record --evidence` wrote up to 0.7.0: one line for each service and tick, and no commands.
 
 use std::collections::BTreeMap;
 
 use ombre_release::duration::Moment;
 use ombre_release::fleet::{ReleaseSamples, Samples};
 use ombre_release::samples::Sample;
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 
 use crate::releases::recording::{Input, Line};
 
 /// What both versions of a service did in one tick.
-#[derive(Serialize, Deserialize)]
+#[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct EvidenceLine {
     at: Moment,
@@ -23,7 +23,7 @@ struct EvidenceLine {
 ///
 /// # Errors
 /// When the line has neither format.
-pub(crate) fn read(text: &str) -> serde_json::Result<(Line, Option<String>)> {
+pub(super) fn read(text: &str) -> serde_json::Result<(Line, Option<String>)> {
     let line: serde_json::Value = serde_json::from_str(text)?;
     if line.get("service").is_none() {
         return Ok((serde_json::from_str(text)?, None));
@@ -44,24 +44,4 @@ pub(crate) fn read(text: &str) -> serde_json::Result<(Line, Option<String>)> {
         ..Samples::default()
     });
     Ok((Line { at, input }, Some(service)))
-}
-
-/// The evidence in a line of a recording.
-///
-/// # Errors
-/// When it is no line of a recording.
-pub(crate) fn lines(recorded: &str) -> serde_json::Result<Vec<String>> {
-    let Line { at, input } = serde_json::from_str(recorded)?;
-    let releases = match input {
-        // The next tick counts the requests of an early one again.
-        Input::Tick(samples) if !samples.early => samples.releases,
-        _ => BTreeMap::new(),
-    };
-    let lines = releases.into_iter().map(|(service, samples)| EvidenceLine {
-        at,
-        service,
-        candidate: samples.candidate,
-        stable: samples.stable,
-    });
-    lines.map(|line| serde_json::to_string(&line)).collect()
 }
