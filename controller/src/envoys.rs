@@ -184,7 +184,7 @@ impl Envoys {
         let mut poll = Poll {
             kind,
             after,
-            readable: self.documents.readable(format),
+            readable: Readable::of(format),
             decisions: None,
             is_applying: false,
         };
@@ -276,7 +276,7 @@ impl Envoys {
             .for_each(|namesakes| presence::mark_replaced(namesakes, now));
         for envoy in &mut envoys {
             envoy.ahead = newest.is_some() && envoy.applied.decisions > newest;
-            envoy.reads = self.reads(envoy);
+            envoy.reads = Readable::of(envoy.format);
             envoy.presence = envoy.presence_at(now, published);
         }
         envoys
@@ -295,21 +295,6 @@ impl Envoys {
         let mut envoys = self.list();
         envoys.retain(|envoy| envoy.presence == Presence::Serving);
         envoys
-    }
-
-    fn reads(&self, envoy: &Envoy) -> Readable {
-        let readable = self.documents.readable(envoy.format);
-        let Some(earlier) = self.documents.earlier() else {
-            return readable;
-        };
-        let runs = envoy.applied.policy.unwrap_or_default();
-        match readable {
-            // Over xDS it has refused the newest policy, and got this one.
-            _ if runs == earlier.policy.revision => Readable::Decisions,
-            // Decisions are for one policy, and it runs another one.
-            Readable::Decisions if runs > Revision::default() => Readable::Nothing,
-            _ => readable,
-        }
     }
 }
 

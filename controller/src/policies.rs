@@ -4,7 +4,6 @@
 mod active;
 pub(crate) mod automation;
 pub(crate) mod compiled;
-pub(crate) mod earlier_plan;
 pub(crate) mod hosts;
 pub(crate) mod load;
 pub(crate) mod overrides;

@@ -16,7 +16,6 @@ tests:
       - { series: ombre_envoys_silent, values: "0x40" }
       - { series: 'ombre_envoys_outdated{gets="nothing"}', values: "0x40" }
       # An upgrade of a few minutes.
-      - { series: 'ombre_envoys_outdated{gets="decisions"}', values: "3x40" }
       - { series: 'ombre_envoys_behind_seconds{kind="policy"}', values: "0x40" }
       # A change that is on its way at each scrape.
       - { series: 'ombre_envoys_behind_seconds{kind="decisions"}', values: "0.2x40" }
@@ -204,7 +203,6 @@ tests:
     interval: 1m
     input_series:
       - { series: 'ombre_envoys_outdated{gets="nothing"}', values: "0x10 2x100" }
-      - { series: 'ombre_envoys_outdated{gets="decisions"}', values: "3x100" }
     alert_rule_test:
       - { alertname: OmbreFilterUnreachable, eval_time: 9m, exp_alerts: [] }
       - alertname: OmbreFilterUnreachable
@@ -214,14 +212,6 @@ tests:
             exp_annotations:
               summary: 2 Envoys have a filter that can read nothing from this controller
               action: "`ombre status` names them. No rollback reaches them until they have the `ombre.wasm` of this release."
-      - { alertname: OmbreFilterOutdated, eval_time: 50m, exp_alerts: [] }
-      - alertname: OmbreFilterOutdated
-        eval_time: 75m
-        exp_alerts:
-          - exp_labels: { severity: ticket, gets: decisions }
-            exp_annotations:
-              summary: 3 Envoys still have the filter of the release before
-              action: "`ombre status` names them. Edits of a policy do not reach them until they have the `ombre.wasm` of this release."
 
   - name: stores and experiments
     interval: 15s

@@ -165,14 +165,6 @@ groups:
           summary: "{{ $value }} Envoys have a filter that can read nothing from this controller"
           action: "`ombre status` names them. No rollback reaches them until they have the `ombre.wasm` of this release."
 
-      - alert: OmbreFilterOutdated
-        expr: ombre_envoys_outdated{gets="decisions"} > 0
-        for: 1h
-        labels: { severity: ticket }
-        annotations:
-          summary: "{{ $value }} Envoys still have the filter of the release before"
-          action: "`ombre status` names them. Edits of a policy do not reach them until they have the `ombre.wasm` of this release."
-
       - alert: OmbreEnvoySilent
         expr: ombre_envoys_silent > 0
         for: 1m

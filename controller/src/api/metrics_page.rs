@@ -133,11 +133,8 @@ impl MetricsPage {
         )?;
         out.gauges(
             "envoys_outdated",
-            "Envoys whose filter is from a different ombre version, by what they still receive: decisions (including rollbacks) or nothing",
-            [
-                ([("gets", "decisions")], envoys.reading_decisions),
-                ([("gets", "nothing")], envoys.reading_nothing),
-            ],
+            "Envoys whose filter has another document format, and receives nothing",
+            [([("gets", "nothing")], envoys.reading_nothing)],
         )?;
         let behind = [("policy", envoys.policy), ("decisions", envoys.decisions)];
         out.gauges(

@@ -16,8 +16,6 @@ pub(crate) struct EnvoyCounts {
     pub silent: usize,
     /// Refuse the configuration that they got over xDS.
     pub refusing: usize,
-    /// Have a filter of another release, which gets decisions and no policy.
-    pub reading_decisions: usize,
     /// Have a filter of another release, which gets nothing.
     pub reading_nothing: usize,
     /// Run an older policy, or none.
@@ -56,7 +54,6 @@ impl EnvoyCounts {
             }
             let refuses = envoy.xds.as_ref().is_some_and(XdsStatus::refuses);
             counts.refusing += usize::from(refuses);
-            counts.reading_decisions += usize::from(envoy.reads == Readable::Decisions);
             counts.reading_nothing += usize::from(envoy.reads == Readable::Nothing);
             for (behind, kind, run) in [
                 (&mut counts.policy, Kind::Policy, envoy.applied.policy),
@@ -66,9 +63,7 @@ impl EnvoyCounts {
                     envoy.applied.decisions,
                 ),
             ] {
-                // The newest policy that it can read is older than the newest one.
-                let has_newest = kind == Kind::Policy && envoy.reads == Readable::Decisions;
-                if let Some(since) = newer_since(kind, run).filter(|_| !has_newest) {
+                if let Some(since) = newer_since(kind, run) {
                     // An Envoy that has just connected cannot have been behind before.
                     let since = since.max(envoy.applied_since);
                     let time = now.saturating_duration_since(since);

@@ -52,16 +52,11 @@ pub(crate) async fn wait(
         if let Break(document) = Box::pin(first_policy(publisher, poll)).await {
             return document;
         }
-        match (poll.readable, poll.kind) {
-            (Readable::All, kind) => newer(publisher, kind, poll.after).await,
-            (Readable::Decisions, Kind::Decisions) => {
-                newer(publisher, Kind::Decisions, poll.after).await?;
-                publisher.documents().earlier().map(|it| it.decisions)
-            }
-            (Readable::Decisions, Kind::Policy) => earlier_policy(publisher, poll).await,
-            (Readable::Nothing, kind) => {
+        match poll.readable {
+            Readable::All => newer(publisher, poll.kind, poll.after).await,
+            Readable::Nothing => {
                 // Counted like other pending polls.
-                let _pending = publisher.documents().subscribe(kind);
+                let _pending = publisher.documents().subscribe(poll.kind);
                 std::future::pending().await
             }
         }
@@ -88,29 +83,6 @@ async fn first_policy(publisher: &Publisher, poll: Poll) -> ControlFlow<Option<P
         _ if store.registers_envoys().await => Continue(()),
         // The next poll may find another controller.
         _ => Break(None),
-    }
-}
-
-/// The policy for a filter of another release that does not have it.
-async fn earlier_policy(publisher: &Arc<Publisher>, poll: Poll) -> Option<PublishedDocument> {
-    let mut published = publisher.documents().subscribe(Kind::Decisions);
-    loop {
-        published.mark_unchanged();
-        let policy = publisher.documents().earlier()?.policy;
-        if policy.revision > poll.after {
-            // The decisions inside are old. A filter that has newer ones already takes both at once. Until then it gets no
-            // document, and asks again after 100 ms.
-            let has_newer = poll.decisions.is_none_or(|has| has > policy.revision);
-            return has_newer.then_some(policy);
-        }
-        if policy.revision < poll.after {
-            let raise = move |it: &Publisher| it.publish_earlier_above(poll.after, Instant::now());
-            if let Some(pause) = publisher.run(raise).await? {
-                let _ = timeout(pause, published.changed()).await;
-                continue;
-            }
-        }
-        published.changed().await.ok()?;
     }
 }
 

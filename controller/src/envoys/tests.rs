@@ -350,7 +350,6 @@ fn counts_skip_ended_envoys_and_time_those_behind() {
         live: 4,
         silent: 1,
         refusing: 0,
-        reading_decisions: 0,
         reading_nothing: 0,
         policy: behind(2, 3600),
         decisions: behind(3, 60),

@@ -29,7 +29,6 @@ use tracing::error;
 
 pub(crate) use super::active::ActivePolicy;
 use super::compiled::{Compiled, Deciders};
-use super::earlier_plan::EarlierPlan;
 use super::hosts::KnownHosts;
 use super::overrides;
 use super::provisional::{FirstPolicy, ProvisionalPolicy};
@@ -70,8 +69,6 @@ struct State {
     /// When the decisions were compiled last: an override that ended since then changes them.
     decided_at: Moment,
     raises: Raises,
-    /// For filters of another release.
-    earlier: Option<EarlierPlan>,
     /// Whether something urgent was published that could not be stored.
     is_unstored: bool,
 }

@@ -8,7 +8,7 @@ use axum::body::Bytes;
 use ombre_plan::decisions::DecisionTable;
 use ombre_plan::document::{FORMAT, Kind, Revision, open, seal};
 use ombre_plan::plan::{Plan, slot_note};
-use parking_lot::{Mutex, RwLock};
+use parking_lot::Mutex;
 use serde::Serialize;
 use tokio::sync::watch;
 use utoipa::ToSchema;
@@ -34,28 +34,24 @@ pub(crate) struct SealedPair {
     pub decisions: PublishedDocument,
 }
 
-/// What filters of the last release with another format get: the last policy of that release, and the decisions of this
-/// moment for it. The decisions have the revision of the current ones, so that both count as the same for a release.
-#[derive(Clone, Debug)]
-pub(crate) struct EarlierDocuments {
-    /// Their format.
-    pub format: u8,
-    /// The policy, with the decisions inside that held when it was published.
-    pub policy: PublishedDocument,
-    /// The decisions for it.
-    pub decisions: PublishedDocument,
-}
-
 /// What a filter can read of what is published.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Readable {
     /// Policies and decisions.
     All,
-    /// Decisions for the policy that it has. It is of another release.
-    Decisions,
-    /// Neither. It is of another release, and goes on with what it has.
+    /// Neither. It has another document format, and goes on with what it has.
     Nothing,
+}
+
+impl Readable {
+    /// By the format that a filter has stated.
+    pub(crate) const fn of(format: Option<u8>) -> Self {
+        match format {
+            Some(FORMAT) | None => Self::All,
+            Some(_) => Self::Nothing,
+        }
+    }
 }
 
 /// The current documents. `None` before the first valid policy.
@@ -63,7 +59,6 @@ pub(crate) enum Readable {
 pub(crate) struct PublishedDocuments {
     policy: History,
     decisions: History,
-    earlier: RwLock<Option<EarlierDocuments>>,
 }
 
 /// One document and its publication times.
@@ -174,30 +169,6 @@ impl PublishedDocuments {
     pub(crate) fn revision(&self, kind: Kind) -> Option<Revision> {
         let newest = &self.history(kind).newest;
         newest.borrow().as_ref().map(|document| document.revision)
-    }
-
-    /// Replaces what filters of another release get. Their polls wake when the current decisions are published, which
-    /// come after this.
-    pub(crate) fn set_earlier(&self, documents: EarlierDocuments) {
-        *self.earlier.write() = Some(documents);
-    }
-
-    /// What filters of another release get.
-    pub(crate) fn earlier(&self) -> Option<EarlierDocuments> {
-        self.earlier.read().clone()
-    }
-
-    /// What a filter can read that says this format. Those of the release that introduced [`EarlierDocuments`], and later
-    /// ones, say one; so a filter that says none is of a release before them.
-    pub(crate) fn readable(&self, format: Option<u8>) -> Readable {
-        let earlier = self.earlier().map(|earlier| earlier.format);
-        match format {
-            Some(FORMAT) => Readable::All,
-            Some(_) if format == earlier => Readable::Decisions,
-            Some(_) => Readable::Nothing,
-            None if earlier.is_some() => Readable::Decisions,
-            None => Readable::All,
-        }
     }
 
     /// The number of pending polls.

@@ -156,27 +156,3 @@ fn clusters(filter: &mut ActivePlan, path: &str) -> Vec<String> {
     });
     users.collect()
 }
-
-/// The format of a release before this one.
-pub(crate) const BEFORE: u8 = 2;
-
-/// Changes the store to what a release with the format [`BEFORE`] leaves there.
-pub(crate) fn as_left_by_the_release_before(dir: &Path) {
-    let db = rusqlite::Connection::open(dir.join("ombre.db")).unwrap();
-    for kind in ["policy", "decisions"] {
-        let sql = "SELECT sealed FROM documents WHERE kind = ?1";
-        let sealed: Vec<u8> = db.query_row(sql, [kind], |row| row.get(0)).unwrap();
-        let document = open(&sealed).unwrap();
-        let (revision, policy) = (document.revision, document.policy_revision);
-        let sealed = seal_as(BEFORE, document.kind, revision, policy, document.body);
-        let sql = "UPDATE documents SET sealed = ?1, names = NULL WHERE kind = ?2";
-        db.execute(sql, rusqlite::params![sealed, kind]).unwrap();
-    }
-}
-
-/// Applies a document to a filter of the release before. Policies have the same body here, as only the format matters.
-pub(crate) fn apply_before(filter: &mut ActivePlan, sealed: &[u8]) -> Result<Applied, ApplyError> {
-    let document = open_as(BEFORE, sealed).expect("a document of that release");
-    let (revision, policy) = (document.revision, document.policy_revision);
-    filter.apply(&seal(document.kind, revision, policy, document.body))
-}

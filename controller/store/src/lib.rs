@@ -55,7 +55,7 @@ pub use tables::audit::{AuditEntry, AuditOutcome, AuditQuery, AuditRecord, NewAu
 pub use tables::history::{EntryKind, HistoryEntry, HistoryQuery, NewEntry, REQUEST_KEY};
 pub use tables::overrides::{OverrideEntry, OverridesPart};
 pub use tables::policies::{IncludedFile, PolicyFile, PolicyPart};
-pub use tables::published::{Documents, EarlierPart, PublishedChange, Stored};
+pub use tables::published::{Documents, PublishedChange, Stored};
 pub use tables::releases::StoredRelease;
 pub use tables::revisions::{PublishedPolicy, Revisions};
 pub use tables::series::{SERIES_RETENTION, SeriesRow};

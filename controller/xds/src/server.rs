@@ -52,12 +52,6 @@ pub trait Catalog: Send + Sync + 'static {
     fn provisional_filter(&self, _: &NodeFilter) -> Option<Arc<Snapshot>> {
         None
     }
-
-    /// The filter for an Envoy that refuses that of its snapshot, because its `ombre.wasm` is of another release. `None`
-    /// if there is none.
-    fn substitute_filter(&self, _: &NodeFilter) -> Option<Arc<Snapshot>> {
-        None
-    }
 }
 
 /// The newest catalog. `None` before the first valid policy. A slow stream skips those in between.

@@ -33,7 +33,7 @@ pub struct Session {
     /// cluster only after its endpoints, and waits for them without a limit.
     awaited: Resources,
     stage: Stage,
-    /// Has the filter for a client that refuses that of the target. Nothing is removed then, because this filter may refer
+    /// Has the provisional filter, for a client that starts while the server is in doubt. Nothing is removed then, because this filter may refer
     /// to it.
     substitute: Option<Arc<Snapshot>>,
     /// The snapshot that the client runs: the last one whose change it accepted.
@@ -168,7 +168,7 @@ impl Session {
     }
 
     /// Whether the client gets another filter than the target's.
-    pub const fn has_substitute_filter(&self) -> bool {
+    const fn has_substitute_filter(&self) -> bool {
         self.substitute.is_some()
     }
 

@@ -20,7 +20,6 @@ mod diversions;
 mod groups;
 mod lanes;
 mod overrides;
-mod plan_names;
 mod table;
 mod traffic;
 
@@ -48,7 +47,6 @@ pub use overrides::{
     FreezeOverride, Overrides, OverridesPatch, RouteOverride, ServiceOverrides, ServicePatch,
     TimedOverride, given,
 };
-pub use plan_names::PlanNames;
 pub use traffic::VersionTraffic;
 
 const NO_VERSION: &str = "names a version that the policy does not have";

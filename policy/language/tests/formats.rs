@@ -1,10 +1,5 @@
-//! The encoding of documents changes only together with their format. `formats/` has a policy of each format that filters
-//! in use may have.
-//!
-//! When `policy_keeps_its_encoding` fails, you have changed what a policy document holds. Raise
-//! `ombre_plan::document::FORMAT` by one, and run this test with `OMBRE_BLESS=1`, which writes the file of the new format.
-//! When `decisions_keep_their_encoding` fails, filters of the last release could not read decisions any more:
-//! `docs/decisions/0016-decisions-reach-filters-of-another-release.md` says what that needs.
+//! The encoding of documents never changes within their format, because the last release's filters read them in a rolling
+//! upgrade. If a test fails, append a section instead: see `docs/decisions/0016-documents-keep-their-format.md`.
 
 #![expect(clippy::expect_used, reason = "a test that cannot go on must stop")]
 
@@ -15,7 +10,7 @@ use ombre_language::compile::compile;
 use ombre_language::load::{Files, SourceFile, load};
 use ombre_language::policy::SlotTables;
 use ombre_plan::decisions::{DecisionTable, Freeze, FreezeEnd, ServiceDecision};
-use ombre_plan::document::{EARLIEST, FORMAT, Kind, Revision, open, open_as, seal, seal_as};
+use ombre_plan::document::{FORMAT, Kind, Revision, open, seal};
 use ombre_plan::plan::Plan;
 use ombre_plan::share::Share;
 
@@ -96,11 +91,5 @@ fn decisions_keep_their_encoding() {
     let body = decisions().encode();
     let kept = fixture("decisions", || body.clone());
     assert_eq!(body, kept, "read the top of this file");
-    for format in EARLIEST..=FORMAT {
-        let sealed = seal_as(format, Kind::Decisions, REVISION, REVISION, &body);
-        let document = open_as(format, &sealed).expect("a document of this format");
-        assert_eq!(DecisionTable::decode(document.body), Ok(decisions()));
-        let is_own = open(&sealed).is_ok();
-        assert_eq!(is_own, format == FORMAT, "filters read one format");
-    }
+    assert_eq!(DecisionTable::decode(&kept), Ok(decisions()));
 }

@@ -3,9 +3,6 @@
 //!
 //! Layout, little endian: `OMBR`, format (u8), kind (u8), zero (u16), revision (u64),
 //! policy revision (u64), XXH64 (u64) of the 24 bytes before it and the body, then the body.
-//!
-//! The envelope is the same in every format, and the body of decisions since [`EARLIEST`]. So a controller can send
-//! decisions to filters of another release (`docs/decisions/0016-..`).
 
 mod pair;
 
@@ -19,9 +16,6 @@ pub use pair::{JoinedDocuments, join, split};
 /// The format of the policies that this build reads and writes. It changes when a body's encoding changes:
 /// `policy/language/tests/formats.rs` fails then, and says what to do.
 pub const FORMAT: u8 = 3;
-
-/// Since this format the body of decisions has had the encoding that it has in this build.
-pub const EARLIEST: u8 = 2;
 
 const MAGIC: [u8; 4] = *b"OMBR";
 const BODY_AT: usize = 32;
@@ -119,20 +113,9 @@ impl Kind {
 
 /// Puts a body into its envelope.
 pub fn seal(kind: Kind, revision: Revision, policy_revision: Revision, body: &[u8]) -> Vec<u8> {
-    seal_as(FORMAT, kind, revision, policy_revision, body)
-}
-
-/// Puts a body into the envelope of another format, for filters of another release.
-pub fn seal_as(
-    format: u8,
-    kind: Kind,
-    revision: Revision,
-    policy_revision: Revision,
-    body: &[u8],
-) -> Vec<u8> {
     let mut out = Vec::with_capacity(BODY_AT + body.len());
     out.extend_from_slice(&MAGIC);
-    out.extend_from_slice(&[format, kind as u8 + 1, 0, 0]);
+    out.extend_from_slice(&[FORMAT, kind as u8 + 1, 0, 0]);
     out.extend_from_slice(&revision.get().to_le_bytes());
     out.extend_from_slice(&policy_revision.get().to_le_bytes());
     let sum = checksum(&out, body);
@@ -147,20 +130,6 @@ pub fn seal_as(
 /// When the bytes are not one complete, undamaged document of this build's format.
 #[inline(never)] // Several functions call it, none of them for a request.
 pub fn open(bytes: &[u8]) -> Result<Document<'_>, DocumentError> {
-    open_as(FORMAT, bytes)
-}
-
-/// The format in the envelope of a document. `None` when the bytes are not a document.
-pub fn format_of(bytes: &[u8]) -> Option<u8> {
-    let (magic, rest) = bytes.split_first_chunk()?;
-    rest.first().copied().filter(|_| *magic == MAGIC)
-}
-
-/// Opens the envelope of another format. Only the body of decisions can be decoded.
-///
-/// # Errors
-/// When the bytes are not one complete, undamaged document of this format.
-pub fn open_as(expected: u8, bytes: &[u8]) -> Result<Document<'_>, DocumentError> {
     let short = DocumentError::Short(bytes.len());
     let (head, body) = bytes.split_at_checked(BODY_AT).ok_or(short)?;
     let (head, _) = head.as_chunks::<8>();
@@ -173,7 +142,7 @@ pub fn open_as(expected: u8, bytes: &[u8]) -> Result<Document<'_>, DocumentError
     if *magic != MAGIC {
         return Err(DocumentError::Magic);
     }
-    if *format != expected {
+    if *format != FORMAT {
         return Err(DocumentError::Format(*format));
     }
     let kind = match *kind {

@@ -1,17 +1,17 @@
-//! Envoys whose filter is of the release before, under a controller of this one: decisions reach them.
+//! Envoys with the filter of the last release, under a controller of this one.
 
 use std::os::unix::fs::symlink;
 use std::path::PathBuf;
 use std::{env, fs};
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use ombre_tests::binaries;
 use ombre_tests::client::{Answer, Ask};
 use ombre_tests::envoy::Example;
 use ombre_tests::feed::Feed;
 use ombre_tests::load::{Load, Shot};
 use ombre_tests::poll::eventually;
-use ombre_tests::previous::{POLICY, gunzip, upgrade_only_the_controller};
+use ombre_tests::previous::gunzip;
 use ombre_tests::release::{
     CONNECTIONS, FAR, LONG, PACE, command, decisions_arrive, loaded, phase, text, transitions,
     users,
@@ -21,7 +21,23 @@ use ombre_tests::upstream::Faults;
 use ombre_tests::with_every_feed;
 use serde_json::{Value, json};
 
-/// The same services and versions as in the release before, and how the candidate is judged.
+use super::fixtures;
+use super::gate::RELEASES;
+
+const POLICY: &str = r#"apiVersion: ombre/v1
+services:
+  - name: shop
+    routes: [{ name: pages, path: "/shop/{*rest}" }, { name: admin, path: "/shop/admin" }]
+    versions: [{ name: v1, cluster: demo_v1 }, { name: v2, cluster: demo_v2 }]
+    default: v1
+    unit: [{ header: x-user-id }]
+    rollout: { candidate: v2, weight: 0 }
+"#;
+
+fn last_release() -> Result<PathBuf> {
+    Ok(fixtures::root().join(RELEASES.last().context("no release")?))
+}
+
 fn policy(degrade: &str) -> String {
     format!("{POLICY}    degrade:\n      evidence: {{ interval: 250ms, judge: 500ms }}\n{degrade}")
 }
@@ -31,23 +47,23 @@ async fn upgraded(
     policy: &str,
     body: impl AsyncFnOnce(&mut Stack) -> Result<()>,
 ) -> Result<()> {
-    let setup = Setup::with_cluster_header(policy).feed(feed);
-    setup
+    let dir = tempfile::tempdir()?;
+    let wasm = dir.path().join("released.wasm");
+    gunzip(&last_release()?.join("ombre.wasm.gz"), &wasm)?;
+    let [new, old] = [binaries::wasm()?, wasm].map(|it| it.display().to_string());
+    Setup::new(policy)
+        .feed(feed)
         .run(async |stack| {
-            upgrade_only_the_controller(stack, feed).await?;
-            eventually(LONG, "the Envoy is known to be old", async || {
-                let envoys = stack.controller.json("/v1/envoys").await?;
-                let reads = text(&envoys, "/envoys/0/reads");
-                ensure!(reads == "decisions", "{envoys:#}");
-                Ok(())
-            })
-            .await?;
-            let doctor = stack.controller.cli(&["doctor"])?.output()?;
-            let found = String::from_utf8_lossy(&doctor.stdout);
-            ensure!(
-                found.contains("`ombre.wasm` of another ombre version"),
-                "{found}"
-            );
+            stack.envoy.kill()?;
+            if feed != Feed::File {
+                stack.controller.change_argument("--xds-wasm", &old)?;
+                stack.controller.restart()?;
+                stack.controller.healthy().await?;
+            }
+            let config = stack.envoy.config()?.replace(&new, &old);
+            ensure!(feed != Feed::File || config.contains(&old));
+            stack.envoy.restart_with(&config)?;
+            stack.envoy.ready().await?;
             decisions_arrive(stack).await?;
             body(stack).await
         })
@@ -89,7 +105,7 @@ async fn commands_and_overrides_reach_an_old_filter(feed: Feed) -> Result<()> {
         };
         stack.on_every_worker(&admin, gone).await?;
 
-        // An edit does not reach this Envoy, and decisions under the edited policy do.
+        // After this edit, the service has another number.
         let first = "services:\n  - name: first\n    routes: [{ name: first, path: /first }]\n    versions: [{ name: v9, cluster: demo_v1 }]\n    default: v9\n";
         let edited = policy("").replace("services:\n", first);
         stack.save_policy(&edited)?;
@@ -102,13 +118,7 @@ async fn commands_and_overrides_reach_an_old_filter(feed: Feed) -> Result<()> {
         command(stack, json!({ "rollback": { "force": false } })).await?;
         stack.on_every_worker(&write(), served_by("v1")).await?;
         stack.on_every_worker(&admin, gone).await?;
-        decisions_arrive(stack).await?;
-
-        let status = stack.controller.cli(&["status"])?.output()?;
-        let status = String::from_utf8_lossy(&status.stdout).into_owned();
-        let line = "with `ombre.wasm` of another ombre version: envoy-1";
-        ensure!(status.contains(line), "{status}");
-        Ok(())
+        decisions_arrive(stack).await
     })
     .await
 }
@@ -172,14 +182,11 @@ async fn old_filter_confirms_a_coordinated_fail_back(feed: Feed) -> Result<()> {
     .await
 }
 
-/// The Envoy keeps the filter and the configuration of 2144a06 throughout. `OMBRE_RELEASE_BIN` names the controller that runs
+/// The Envoy keeps the filter and the configuration of the last release throughout. `OMBRE_RELEASE_BIN` names the controller that runs
 /// before the upgrade; without it, that is this build too.
 #[tokio::test(flavor = "multi_thread")]
 async fn released_envoy_loses_no_request_in_an_upgrade() -> Result<()> {
-    let (fixtures, dir) = (
-        binaries::workspace().join("tests/compat/2144a06"),
-        tempfile::tempdir()?,
-    );
+    let (fixtures, dir) = (last_release()?, tempfile::tempdir()?);
     let [wasm, program] = ["released.wasm", "ombre"].map(|name| dir.path().join(name));
     gunzip(&fixtures.join("ombre.wasm.gz"), &wasm)?;
     let config = fs::read_to_string(fixtures.join("envoy/envoy.yaml"))?;

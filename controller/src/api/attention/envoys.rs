@@ -12,16 +12,7 @@ use crate::timestamp::{date, short_time, span};
 pub(super) fn all(envoys: &[EnvoyView]) -> Vec<Attention> {
     let mut found: Vec<Attention> = envoys.iter().flat_map(of_one).collect();
     found.extend(ahead(envoys));
-    found.extend(outdated(
-        envoys,
-        Readable::Decisions,
-        "they receive releases, freezes and overrides, but no policy edits",
-    ));
-    found.extend(outdated(
-        envoys,
-        Readable::Nothing,
-        "they receive no updates, including rollbacks",
-    ));
+    found.extend(outdated(envoys));
     found
 }
 
@@ -89,14 +80,15 @@ fn ahead(envoys: &[EnvoyView]) -> Option<Attention> {
     Some(Attention::new(&names, text))
 }
 
-/// The Envoys whose filter is of another release and can read only this. Those that left need nothing.
-fn outdated(envoys: &[EnvoyView], reads: Readable, meaning: &str) -> Option<Attention> {
+/// The Envoys whose filter has another document format. Those that left need nothing.
+fn outdated(envoys: &[EnvoyView]) -> Option<Attention> {
     let envoys = envoys.iter().map(|view| &view.envoy);
-    let outdated = envoys.filter(|envoy| envoy.reads == reads && envoy.presence != Presence::Left);
+    let outdated =
+        envoys.filter(|envoy| envoy.reads == Readable::Nothing && envoy.presence != Presence::Left);
     let names: Vec<String> = outdated.map(|envoy| envoy.id.to_string()).collect();
     let names = names.join(", ");
     let text = format!(
-        "with `ombre.wasm` of another ombre version: {names}; {meaning}: install this version's filter and restart them"
+        "with `ombre.wasm` of another ombre version: {names}; they receive no updates, including rollbacks: install this version's filter and restart them"
     );
     (!names.is_empty()).then(|| Attention::new(&names, text))
 }
@@ -132,7 +124,6 @@ mod tests {
                     decisions: revision(9),
                 };
             }),
-            view("a", |envoy| envoy.reads = Readable::Decisions),
             view("b", |envoy| envoy.reads = Readable::Nothing),
             view("gone", |envoy| {
                 envoy.reads = Readable::Nothing;
@@ -146,7 +137,6 @@ mod tests {
             "ghost has confirmed no policy since it connected at ",
             "cut has been silent since ",
             "ahead of this controller, and ignoring it: edge; if this persists, run `ombre recover --above 9`",
-            "with `ombre.wasm` of another ombre version: a; they receive releases",
             "with `ombre.wasm` of another ombre version: b; they receive no updates",
         ];
         assert_eq!(texts.len(), expected.len(), "{texts:#?}");

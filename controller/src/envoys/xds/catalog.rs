@@ -20,7 +20,7 @@ use crate::logging::LogLimit;
 use crate::policies::compiled::Deciders;
 use crate::policies::provisional::SyncedServices;
 use crate::policies::publish::{ActivePolicy, Publisher};
-use crate::policies::published::{EarlierDocuments, PublishedDocument, SealedPair};
+use crate::policies::published::{PublishedDocument, SealedPair};
 
 /// The number of replaced policies for which newer decisions can still be sent. An Envoy that waits for
 /// clusters through more changes gets newer decisions only with the newest policy.
@@ -44,10 +44,6 @@ struct Offer {
     replaced: VecDeque<ActivePolicy>,
     /// The filters of replaced policies, with the decisions of this moment.
     interim: Mutex<BTreeMap<(NodeFilter, Revision), Arc<Snapshot>>>,
-    /// For filters of another release.
-    earlier: Option<EarlierDocuments>,
-    /// Made when the first Envoy needs it.
-    substitute: Mutex<BTreeMap<NodeFilter, Arc<Snapshot>>>,
     /// Made when the first Envoy needs it.
     provisional: Mutex<BTreeMap<NodeFilter, Option<Arc<Snapshot>>>>,
 }
@@ -70,9 +66,7 @@ impl Offer {
             pods: Mutex::default(),
             replaced: VecDeque::new(),
             interim: Mutex::default(),
-            earlier: publisher.documents().earlier(),
             publisher: Arc::clone(publisher),
-            substitute: Mutex::default(),
             provisional: Mutex::default(),
         };
         if let Some(before) = before {
@@ -208,16 +202,6 @@ impl Catalog for Offer {
             })
         });
         filter.clone()
-    }
-
-    fn substitute_filter(&self, own: &NodeFilter) -> Option<Arc<Snapshot>> {
-        let earlier = self.earlier.as_ref()?;
-        let mut made = self.substitute.lock();
-        let filter = made.entry(own.clone()).or_insert_with(|| {
-            let extension = self.extension_with(&earlier.policy, &earlier.decisions);
-            Arc::new(resources::filter(&extension, own))
-        });
-        Some(Arc::clone(filter))
     }
 }
 

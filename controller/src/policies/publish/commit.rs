@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use ombre_language::decisions::PlanNames;
 use ombre_plan::decisions::DecisionTable;
 use ombre_plan::document::{Kind, open};
 use ombre_plan::plan::{Plan, slot_note};
@@ -11,7 +10,6 @@ use ombre_release::builds::Slots;
 use tracing::warn;
 
 use super::{ActivePolicy, Publisher, State};
-use crate::policies::earlier_plan::EarlierPlan;
 use crate::policies::published::SealedPair;
 use crate::store::access::StoreUnavailable;
 use crate::store::{
@@ -67,27 +65,21 @@ impl Publisher {
         // Followers serve their Envoys from the database.
         let shared = if self.store.is_shared() { &pair } else { kept };
         let policy = &active.compiled.policy;
-        let decided = &active.decided.decisions;
-        let earlier = state.earlier.as_ref();
-        let earlier = earlier.map(|it| it.decided(decided, policy, revisions.decisions));
         // A policy that could not be stored before is stored with it.
         let is_policy = change.is_policy || state.is_unstored;
-        let names = is_policy.then(|| PlanNames::of(policy));
         let stored = self.store.write(|store| {
             store.save_published(&PublishedChange {
                 revisions,
-                policy: names.as_ref().map(|names| PolicyPart {
+                policy: is_policy.then(|| PolicyPart {
                     slots: &active.compiled.slots,
                     files: &active.files,
                     document: &shared.policy.bytes,
-                    names,
                 }),
                 overrides: change.overrides.as_ref().map(|change| OverridesPart {
                     entries: &change.entries,
                     history: &change.history,
                 }),
                 decisions: &pair.decisions.bytes,
-                earlier: earlier.as_ref().map(EarlierPlan::stored),
             })
         });
         state.is_unstored = match stored {
@@ -106,10 +98,6 @@ impl Publisher {
         self.write_copies(kept);
         if is_policy && self.store.is_shared() {
             self.provisional.follow(active.revision, policy);
-        }
-        if let Some(earlier) = earlier {
-            self.documents.set_earlier(earlier.documents().clone());
-            state.earlier = Some(earlier);
         }
         self.store.note_published(revisions.last);
         pair.publish(&self.documents);

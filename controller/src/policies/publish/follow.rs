@@ -11,7 +11,6 @@ use super::{ActivePolicy, Publisher, commit};
 use crate::clock::wall;
 use crate::files::StoredFiles;
 use crate::policies::compiled::Compiled;
-use crate::policies::earlier_plan::EarlierPlan;
 use crate::store::access::StoreUnavailable;
 use crate::store::{Documents, Stored};
 
@@ -48,10 +47,6 @@ impl Publisher {
             );
             return false;
         };
-        let earlier = stored.earlier.as_ref();
-        if let Some(earlier) = earlier.and_then(|it| EarlierPlan::of(it, || None)) {
-            self.documents.set_earlier(earlier.documents().clone());
-        }
         let note = self.served_note();
         self.write_copies(&pair.without_queries());
         let revisions = (pair.policy.revision, pair.decisions.revision);

@@ -63,25 +63,8 @@ impl Publisher {
         ahead: Revision,
         now: Instant,
     ) -> Option<Duration> {
-        let published = |documents: &PublishedDocuments| documents.revision(kind);
-        self.overtake(kind, published, ahead, now)
-    }
-
-    /// The same for the policy of filters of another release.
-    pub(crate) fn publish_earlier_above(&self, ahead: Revision, now: Instant) -> Option<Duration> {
-        let published = |documents: &PublishedDocuments| Some(documents.earlier()?.policy.revision);
-        self.overtake(Kind::Policy, published, ahead, now)
-    }
-
-    fn overtake(
-        &self,
-        kind: Kind,
-        published: impl Fn(&PublishedDocuments) -> Option<Revision>,
-        ahead: Revision,
-        now: Instant,
-    ) -> Option<Duration> {
         let mut state = self.state.lock();
-        let published = published(&self.documents)?;
+        let published = self.documents.revision(kind)?;
         // One that follows has the same a moment later.
         if published >= ahead || state.raises.count > MOST_RAISES || !self.store.leads() {
             return None;
@@ -140,14 +123,9 @@ impl Publisher {
             fingerprint: active.compiled.fingerprint,
             revision: active.revision,
         });
-        let earlier = state.earlier.take();
-        state.earlier = earlier
-            .clone()
-            .map(|it| it.renumbered(next(&mut revisions)));
         revisions.decisions = next(&mut revisions);
         let revision = active.revision;
-        let done = self.commit(state, active, revisions, Change::of_policy(urgent));
-        done.inspect_err(|_| state.earlier = earlier)?;
+        self.commit(state, active, revisions, Change::of_policy(urgent))?;
         Ok(revision)
     }
 }

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
+use ombre_language::decisions::CandidateDecision;
 use ombre_language::decisions::diverted;
-use ombre_language::decisions::{CandidateDecision, PlanNames};
 use ombre_plan::document::{Kind, open};
 use ombre_release::builds::SlotNote;
 use tracing::{error, warn};
@@ -12,7 +12,6 @@ use super::{Publisher, State, commit, follow};
 use crate::clock::wall;
 use crate::files::StoredFiles;
 use crate::policies::compiled::{Compiled, Deciders};
-use crate::policies::earlier_plan::EarlierPlan;
 use crate::policies::overrides;
 use crate::store::access::StoreUnavailable;
 use crate::store::{Documents, StoreError, Stored, sealed};
@@ -97,23 +96,7 @@ impl Publisher {
         if stored.policies.is_empty() {
             return;
         }
-        let loaded = StoredFiles(&stored.policies).load();
-        let names = || Some(PlanNames::of(&loaded.as_ref().ok()?.policy));
-        let earlier = [
-            stored
-                .documents
-                .as_ref()
-                .and_then(|it| EarlierPlan::of(it, names)),
-            stored
-                .earlier
-                .as_ref()
-                .and_then(|it| EarlierPlan::of(it, || None)),
-            state.earlier.take(),
-        ];
-        // Filters have the newest one.
-        let earlier = earlier.into_iter().flatten();
-        state.earlier = earlier.max_by_key(|plan| plan.documents().policy.revision);
-        match loaded {
+        match StoredFiles(&stored.policies).load() {
             Ok(loaded) => {
                 // The store may have gone back in time under this controller.
                 for note in SlotNote::parse_all(&self.served_note()) {

@@ -69,7 +69,6 @@ pub(super) fn replaced(current: &Stored, restored: &Stored, now: Moment) -> Vec<
         releases: _,
         revisions: _,
         documents: _,
-        earlier: _,
     } = restored;
     let overrides = overrides
         .iter()

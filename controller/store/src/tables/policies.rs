@@ -2,7 +2,6 @@
 
 use std::collections::HashMap;
 
-use ombre_language::decisions::PlanNames;
 use ombre_language::policy::SlotTables;
 use ombre_release::duration::Moment;
 use serde::{Deserialize, Serialize};
@@ -51,8 +50,6 @@ pub struct PolicyPart<'a> {
     pub files: &'a [PolicyFile],
     /// Its sealed document.
     pub document: &'a [u8],
-    /// The names in its plan. With them a later release can decide for filters that still run it.
-    pub names: &'a PlanNames,
 }
 
 impl PolicyFile {

@@ -3,22 +3,17 @@
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 
-use ombre_language::decisions::PlanNames;
 use ombre_language::policy::SlotTables;
 use ombre_plan::document::{Revision, open};
 
 use crate::sql::{Db, SqlResult, Transaction};
 use crate::sqlite::connection;
-use crate::tables::columns::{json, to_json};
 use crate::tables::overrides::{OverrideEntry, OverridesPart};
 use crate::tables::policies::{PolicyFile, PolicyPart};
 use crate::tables::releases::StoredRelease;
 use crate::tables::revisions::Revisions;
 use crate::tables::{history, overrides, policies, releases, revisions};
 use crate::{Database, Store, StoreError};
-
-/// The documents of the last release that had another format.
-const EARLIER: [&str; 2] = ["earlier_policy", "earlier_decisions"];
 
 /// Everything that a start needs.
 #[derive(Clone, Debug, Default)]
@@ -35,8 +30,6 @@ pub struct Stored {
     pub releases: BTreeMap<String, StoredRelease>,
     /// The documents that were published last.
     pub documents: Option<Documents>,
-    /// The documents for filters of the last release that had another format.
-    pub earlier: Option<Documents>,
 }
 
 /// The two documents that were published last, sealed.
@@ -46,8 +39,6 @@ pub struct Documents {
     pub policy: Vec<u8>,
     /// The decisions for it.
     pub decisions: Vec<u8>,
-    /// The names in its plan, if the release that published it has stored them.
-    pub names: Option<PlanNames>,
 }
 
 impl Documents {
@@ -67,19 +58,6 @@ pub struct PublishedChange<'a> {
     pub policy: Option<PolicyPart<'a>>,
     /// New overrides.
     pub overrides: Option<OverridesPart<'a>>,
-    /// The sealed decisions.
-    pub decisions: &'a [u8],
-    /// The documents for filters of the last release that had another format.
-    pub earlier: Option<EarlierPart<'a>>,
-}
-
-/// The documents for filters of another release. The policy is stored only together with a new one for this release.
-#[derive(Clone, Copy, Debug)]
-pub struct EarlierPart<'a> {
-    /// The sealed policy.
-    pub policy: &'a [u8],
-    /// The names in its plan.
-    pub names: &'a PlanNames,
     /// The sealed decisions.
     pub decisions: &'a [u8],
 }
@@ -110,14 +88,7 @@ impl Store {
                 policies::replace_slots(change, policy.slots)?;
                 policies::replace(change, policy.files)?;
                 releases::forget_dormant(change, policy.files)?;
-                write_document(change, "policy", policy.document, Some(policy.names))?;
-            }
-            if let Some(earlier) = &published.earlier {
-                let [policy, decisions] = EARLIER;
-                if published.policy.is_some() {
-                    write_document(change, policy, earlier.policy, Some(earlier.names))?;
-                }
-                write_document(change, decisions, earlier.decisions, None)?;
+                write_document(change, "policy", policy.document)?;
             }
             if let Some(OverridesPart { entries, history }) = published.overrides {
                 overrides::replace(change, entries)?;
@@ -125,7 +96,7 @@ impl Store {
                     history::add(change, service, entries)?;
                 }
             }
-            write_document(change, "decisions", published.decisions, None)?;
+            write_document(change, "decisions", published.decisions)?;
             change.announce()
         })
     }
@@ -139,36 +110,19 @@ pub(crate) fn read(db: &Db<'_>) -> SqlResult<Stored> {
         policies: policies::read(db)?,
         overrides: overrides::read(db)?,
         releases: releases::read(db)?,
-        documents: read_documents(db, ["policy", "decisions"])?,
-        earlier: read_documents(db, EARLIER)?,
+        documents: read_documents(db)?,
     })
 }
 
-fn read_documents(db: &Db<'_>, kinds: [&str; 2]) -> SqlResult<Option<Documents>> {
-    let sql = "SELECT sealed, names FROM documents WHERE kind = ?1";
-    let read = |kind: &str| {
-        db.query_first(sql, &[&kind], |row| {
-            let has_names = row.get::<Option<String>>(1)?.is_some();
-            Ok((row.get(0)?, has_names.then(|| json(row, 1)).transpose()?))
-        })
-    };
-    let [policy, decisions] = kinds;
-    let pair = read(policy)?.zip(read(decisions)?);
-    Ok(pair.map(|((policy, names), (decisions, _))| Documents {
-        policy,
-        decisions,
-        names,
-    }))
+fn read_documents(db: &Db<'_>) -> SqlResult<Option<Documents>> {
+    let sql = "SELECT sealed FROM documents WHERE kind = ?1";
+    let read = |kind: &str| db.query_first(sql, &[&kind], |row| row.get(0));
+    let pair = read("policy")?.zip(read("decisions")?);
+    Ok(pair.map(|(policy, decisions)| Documents { policy, decisions }))
 }
 
-fn write_document(
-    change: &Transaction<'_>,
-    kind: &str,
-    sealed: &[u8],
-    names: Option<&PlanNames>,
-) -> SqlResult<()> {
-    let sql = "INSERT INTO documents (kind, sealed, names) VALUES (?1, ?2, ?3)
-        ON CONFLICT (kind) DO UPDATE SET sealed = excluded.sealed, names = excluded.names";
-    let names = names.map(to_json).transpose()?;
-    change.execute(sql, &[&kind, &sealed, &names]).map(drop)
+fn write_document(change: &Transaction<'_>, kind: &str, sealed: &[u8]) -> SqlResult<()> {
+    let sql = "INSERT INTO documents (kind, sealed) VALUES (?1, ?2)
+        ON CONFLICT (kind) DO UPDATE SET sealed = excluded.sealed";
+    change.execute(sql, &[&kind, &sealed]).map(drop)
 }

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use ombre_language::decisions::PlanNames;
 use ombre_language::policy::SlotTables;
 use ombre_plan::document::{Kind, Revision, seal};
 use tokio::sync::mpsc::unbounded_channel;
@@ -47,12 +46,6 @@ fn slots() -> SlotTables {
     serde_json::from_value(json!({ "tables": { "arm:shop/ab": arms } })).unwrap()
 }
 
-/// The names in a plan with this service.
-fn names(service: &str) -> PlanNames {
-    let service = json!({ "name": service, "versions": ["v1"], "candidate": null, "routes": [] });
-    serde_json::from_value(json!({ "services": [service] })).unwrap()
-}
-
 fn revisions(last: u64) -> Revisions {
     Revisions {
         last: Revision::new(last),
@@ -72,18 +65,12 @@ pub(super) fn publish(store: &Store, last: u64) -> Result<(), StoreError> {
             slots: &slots(),
             files: &[file("b.yaml", "shop"), file("a.yaml", "cart")],
             document: b"policy",
-            names: &names("now"),
         }),
         overrides: Some(OverridesPart {
             entries: &[override_of("shop", json!(last))],
             history: &BTreeMap::new(),
         }),
         decisions: b"decisions",
-        earlier: Some(EarlierPart {
-            policy: b"earlier",
-            names: &names("earlier"),
-            decisions: b"for it",
-        }),
     })
 }
 
@@ -103,18 +90,12 @@ fn published_change_is_found_again(place: &Place) {
     let documents = stored.documents.unwrap();
     assert_eq!(documents.policy, b"policy");
     assert_eq!(documents.decisions, b"decisions");
-    assert_eq!(documents.names, Some(names("now")));
 
     let decisions = PublishedChange {
         revisions: revisions(9),
         policy: None,
         overrides: None,
         decisions: b"newer",
-        earlier: Some(EarlierPart {
-            policy: b"not stored without a new policy",
-            names: &names("neither"),
-            decisions: b"newer for it",
-        }),
     };
     store.save_published(&decisions).unwrap();
     let stored = store.load().unwrap();
@@ -122,12 +103,6 @@ fn published_change_is_found_again(place: &Place) {
     assert_eq!(stored.policies, files, "the rest stays");
     assert_eq!(stored.overrides.len(), 1);
     assert_eq!(stored.documents.unwrap().decisions, b"newer");
-    let earlier = Documents {
-        policy: b"earlier".to_vec(),
-        decisions: b"newer for it".to_vec(),
-        names: Some(names("earlier")),
-    };
-    assert_eq!(stored.earlier, Some(earlier));
 }
 
 fn releases_without_a_policy_are_bounded(place: &Place) {
@@ -277,11 +252,7 @@ fn copies_are_read_as_an_undamaged_pair() {
     assert_eq!(read(), None, "they do not belong together");
     let decisions = sealed(Kind::Decisions, 7, 5);
     write(Kind::Decisions, &decisions);
-    let pair = Documents {
-        policy,
-        decisions,
-        names: None,
-    };
+    let pair = Documents { policy, decisions };
     assert_eq!(read(), Some(pair.clone()));
     let path = dir.path().join("decisions.sealed");
     let mode = fs::metadata(&path).unwrap().permissions().mode();

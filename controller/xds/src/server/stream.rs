@@ -58,8 +58,6 @@ struct StreamTask<W: Encoding> {
     catalog: Option<Arc<dyn Catalog>>,
     /// Whether the newest catalog has not been asked yet for an interim filter.
     is_new: bool,
-    /// Whether the Envoy has refused the filter of the newest catalog and its substitute.
-    refuses_both: bool,
     in_doubt: Option<InDoubt>,
     /// The [`Catalog::note`] that the Envoy came with, until a catalog has admitted it.
     note: Option<String>,
@@ -173,7 +171,6 @@ async fn serve<W: Encoding>(
         accepted_filter: None,
         catalog: None,
         is_new: false,
-        refuses_both: false,
         note: None,
         in_doubt: shared.server.authorizer.is_in_doubt().then_some(in_doubt),
         bucket: TokenBucket::new(
@@ -274,30 +271,9 @@ impl<W: Encoding> StreamTask<W> {
         if self.in_doubt == Some(InDoubt::Provisional) {
             self.session
                 .set_substitute_filter(catalog.provisional_filter(self.node.filter()));
-        } else if self.session.has_substitute_filter() {
-            let newer = catalog.substitute_filter(self.node.filter());
-            self.session.set_substitute_filter(newer);
         }
         self.catalog = Some(Arc::clone(catalog));
-        (self.is_new, self.refuses_both) = (true, false);
-    }
-
-    /// The Envoy refused a filter. Its `ombre.wasm` may be of another release, or may have been replaced since it took the
-    /// substitute.
-    fn change_filter(&mut self) {
-        // Every other filter would let the writes in that the provisional one refuses.
-        if self.in_doubt.is_some() {
-            return;
-        }
-        if self.session.has_substitute_filter() {
-            self.refuses_both = true;
-            self.session.set_substitute_filter(None);
-        } else if !self.refuses_both {
-            let catalog = self.catalog.as_ref();
-            let substitute =
-                catalog.and_then(|catalog| catalog.substitute_filter(self.node.filter()));
-            self.session.set_substitute_filter(substitute);
-        }
+        self.is_new = true;
     }
 
     /// What has to be sent now. An Envoy that waits for clusters gets the newest decisions at once, with the
@@ -378,9 +354,6 @@ impl<W: Encoding> StreamTask<W> {
             Event::Rejected(version, text) => {
                 warn!(node = node.id(), kind = kind.short(), %version, reason = %text, "envoy refused an xds push");
                 observer.rejected(node, kind, &text);
-                if kind == Type::Extension {
-                    self.change_filter();
-                }
             }
         }
         Ok(())

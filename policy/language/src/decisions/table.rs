@@ -10,11 +10,11 @@ use super::{Decisions, Freezes, ServiceDecisions};
 use crate::policy::{Policy, Service};
 
 /// The names in the plan of one service, in the order of their numbers.
-pub(super) struct Numbering<'a> {
-    pub(super) versions: Vec<&'a str>,
-    pub(super) routes: Vec<&'a str>,
+struct Numbering<'a> {
+    versions: Vec<&'a str>,
+    routes: Vec<&'a str>,
     /// The number of the first route: routes are numbered through all services.
-    pub(super) first_route: usize,
+    first_route: usize,
 }
 
 impl Decisions {
@@ -72,7 +72,7 @@ fn in_shadow(
     decision
 }
 
-pub(super) fn compile_service(holds: &ServiceDecisions, names: &Numbering<'_>) -> ServiceDecision {
+fn compile_service(holds: &ServiceDecisions, names: &Numbering<'_>) -> ServiceDecision {
     let version = |name: &str| {
         let at = names.versions.iter().position(|known| *known == name);
         at.and_then(|at| u8::try_from(at).ok())
