@@ -47,7 +47,7 @@ impl Run<'_> {
         let catalog = input.catalog();
         let mut setup = self.setup(&catalog)?;
         let mut routes = self.routes(&input, &setup)?;
-        let is_converted = legacy::convert(&mut routes, &mut setup, &mut outcome)?;
+        legacy::check_routes(&routes)?;
         let is_update = input.has_releases() && self.args.services.is_empty();
         if !is_update {
             self.propose(&mut routes, &mut setup, &mut outcome)?;
@@ -92,15 +92,8 @@ impl Run<'_> {
         outcome
             .changes
             .retain(|change| !input.given.contains(&change.object));
-        // A new Release must be there when its rule loses its weights. In Istio a converted one waits for its rules. Envoy
-        // Gateway drops the clusters of old twins before their routes, so there the Release must leave them first.
-        let is_release_last = is_converted && !self.mesh.profile().has_twins;
-        outcome.changes.sort_by_key(|change| {
-            (
-                is_release_last && matches!(change.file, File::Release(_)),
-                change.file.clone(),
-            )
-        });
+        // A new Release must be there when its rule loses its weights.
+        outcome.changes.sort_by_key(|change| change.file.clone());
         Ok(outcome)
     }
 
@@ -115,7 +108,8 @@ impl Run<'_> {
         let setup = self.setup(&catalog)?;
         let has_plugin = input.given.iter().any(is_plugin);
         let routes = input::routes(self.mesh, &catalog, self.args)?;
-        let mut outcome = removal::remove(routes, has_plugin, self.args, setup)?;
+        legacy::check_routes(&routes)?;
+        let mut outcome = removal::remove(routes, has_plugin, self.args, &setup)?;
         outcome.notes.extend(notes);
         Ok(outcome)
     }

@@ -13,19 +13,15 @@ use crate::manifest::{described, text};
 use crate::outcome::{File, Outcome};
 use crate::route::Route;
 use crate::setup::{Setup, services_of};
-use crate::{adoption, legacy, plugins};
+use crate::{adoption, plugins};
 
 /// Removes the Releases that `args` chooses. The plugins go only if the operator `has_given_plugins`.
 pub(crate) fn remove(
     mut routes: Vec<Route>,
     has_given_plugins: bool,
     args: &MeshArgs,
-    mut setup: Setup<'_>,
+    setup: &Setup<'_>,
 ) -> anyhow::Result<Outcome> {
-    for route in &mut routes {
-        remove_old_twins(route, args, &mut setup.releases)?;
-    }
-    let setup = &setup;
     let (mut outcome, catalog) = (Outcome::default(), setup.catalog);
     let chosen = Vec::from_iter(
         setup
@@ -81,35 +77,6 @@ pub(crate) fn remove(
 
 fn is_chosen(release: &Binding, args: &MeshArgs) -> bool {
     services_of(release).any(|service| args.chooses(&service.name))
-}
-
-/// Removes the twins of 43b4065, and binds their Releases, so that the rules are restored like any others.
-fn remove_old_twins(
-    route: &mut Route,
-    args: &MeshArgs,
-    releases: &mut [Binding],
-) -> anyhow::Result<()> {
-    let mut plain = route.clone();
-    let twinned = legacy::strip(&mut plain);
-    let is_removed = |release: &&mut Binding| {
-        is_chosen(release, args) && twinned.contains(&release.key.service())
-    };
-    let removed = Vec::from_iter(releases.iter_mut().filter(is_removed));
-    if !args.services.is_empty() && removed.len() < twinned.len() {
-        ensure!(
-            removed.is_empty(),
-            "{} has the old twins of several Releases: run `ombre init` without --remove first, which converts them",
-            described(&route.object)
-        );
-        return Ok(());
-    }
-    for release in removed {
-        release
-            .bound
-            .extend(release.versions.first().map(|(_, stable)| stable.clone()));
-    }
-    *route = plain;
-    Ok(())
 }
 
 /// Gives the rules their own names back, and lets them lead to the default version.

@@ -20,8 +20,6 @@ use crate::route::{Route, RouteKind};
 use crate::setup::{DELIVERY_PORT, NAME, Setup};
 use crate::target::Target;
 
-const REPAIR: &str = "with the objects of ombre 0.1.2, twins bypass policies with a `sectionName`. To check and repair them, run `kubectl get gatewayclass,gateway,envoyproxy,clienttrafficpolicy,envoyextensionpolicy -A -o yaml | ombre init --for envoy-gateway - --out DIRECTORY`";
-
 pub(super) struct EnvoyGateway;
 
 impl ControlPlane for EnvoyGateway {
@@ -43,7 +41,6 @@ impl ControlPlane for EnvoyGateway {
             has_twins: true,
             has_sidecars: false,
             inputs: "`kind: HTTPRoute` or GRPCRoute",
-            conversion: "apply the routes only when the Releases report `Drifted`, or requests on the old twins can fail. In between, all users follow the original rules",
         }
     }
 
@@ -125,8 +122,6 @@ impl ControlPlane for EnvoyGateway {
             };
             gateway::add_proxies(&gateways, &delivery, catalog, outcome)?;
             gateway::add_client_traffic(&gateways, catalog, outcome)?;
-        } else if catalog.all(CLIENT_TRAFFIC).next().is_none() {
-            outcome.note(REPAIR.to_owned());
         }
         let mut model = plugins.first().or(blueprint.model).cloned();
         if let Some(url) = &args.filter_url {

@@ -31,8 +31,6 @@ pub(crate) struct Profile {
     pub(crate) has_sidecars: bool,
     /// What `init` can adopt, for messages.
     pub(crate) inputs: &'static str,
-    /// The order in which to apply the conversion of old twins.
-    pub(crate) conversion: &'static str,
 }
 
 /// What new plugins are made from.

@@ -41,7 +41,6 @@ impl ControlPlane for Istiod {
             has_twins: false,
             has_sidecars: true,
             inputs: "`kind: VirtualService`, HTTPRoute, GRPCRoute or Service",
-            conversion: "apply the Releases only when the proxies have the routes, or the candidate's users move for a moment",
         }
     }
 

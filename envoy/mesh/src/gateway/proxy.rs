@@ -10,6 +10,7 @@ use super::bootstrap::{self, Delivery, add_cluster, clusters_of, controller};
 use super::filter_order;
 use super::policies::Gateway;
 use crate::catalog::{Catalog, ENVOY_PROXY, GATEWAY, GATEWAY_CLASS};
+use crate::legacy;
 use crate::manifest::{described, field, list_field, new_object, remove, remove_items, text};
 use crate::outcome::{File, Outcome};
 use crate::setup::{NAME, TOKEN_SECRET, TOKEN_VARIABLE};
@@ -226,18 +227,12 @@ fn only<T>(mut all: impl Iterator<Item = T>) -> Option<T> {
 /// Lets ombre's own EnvoyProxy merge with that of the class. One that merges gets the class's fields that it would replace.
 fn inherit(proxy: &mut Value, of_class: Option<&Value>) -> anyhow::Result<()> {
     let is_own = text(proxy, "/metadata/name") == Some(NAME);
+    if is_own {
+        legacy::check_own_proxy(proxy)?;
+    }
     let spec = field(proxy, &["spec"]).context("write a map")?;
     if is_own && spec.get("mergeType").is_none() {
         *field(spec, &["mergeType"]).context("spec: write a map")? = json!("StrategicMerge");
-        // What an earlier release wrote hid that of the class.
-        if let Some(class) = of_class.and_then(|class| class.pointer("/spec/bootstrap")) {
-            let earlier = spec.get("bootstrap").map(clusters_of).transpose()?;
-            let mut bootstrap = class.clone();
-            for cluster in earlier.into_iter().flatten() {
-                add_cluster(&mut bootstrap, cluster)?;
-            }
-            *field(spec, &["bootstrap"]).context("spec: write a map")? = bootstrap;
-        }
     }
     if merges(spec) {
         for name in REPLACED {

@@ -215,37 +215,12 @@ fn every_policy_that_reaches_the_gateway_is_edited() {
 }
 
 #[test]
-fn objects_of_a_release_are_repaired_and_keep_their_secret() {
-    let class = object(
-        "EnvoyProxy",
-        "shared",
-        "bootstrap: { type: Merge, value: '{ static_resources: { clusters: [{ name: a }] } }' }",
+fn proxy_of_43b4065_is_refused() {
+    let error = format!("{:#}", init(&[RELEASED]).unwrap_err());
+    assert!(
+        error.contains("EnvoyProxy") && error.contains("of 0.7.0"),
+        "{error}"
     );
-    let same_url = "envoy-gateway --filter-url http://127.0.0.1:8700/ombre.wasm";
-    let repair = testing::init(format!("{RELEASED}\n---\n{class}"), same_url).unwrap();
-    let files = Vec::from_iter(repair.changes.iter().map(|change| change.file.name()));
-    assert_eq!(files, ["ombre-proxy.yaml", "ombre-client-traffic.yaml"]);
-
-    // Another URL changes the plugin too.
-    let plugin = init(&[RELEASED, &class]).unwrap();
-    let files = Vec::from_iter(plugin.changes.iter().map(|change| change.file.name()));
-    assert_eq!(
-        files,
-        [
-            "ombre-proxy.yaml",
-            "ombre-client-traffic.yaml",
-            "ombre-plugin.yaml"
-        ]
-    );
-    let entry = &written(&plugin, "EnvoyExtensionPolicy")[0]["spec"]["wasm"][0];
-    assert_eq!(entry["config"]["secret"], "only-for-tests-0123456789");
-    assert_eq!(entry["code"]["type"], "Image");
-    let [proxy] = &written(&plugin, "EnvoyProxy")[..] else {
-        panic!()
-    };
-    assert_eq!(proxy["spec"]["mergeType"], "StrategicMerge");
-    assert_eq!(clusters(proxy), "a ombre_controller");
-    assert_eq!(items(proxy, "/spec/filterOrder").len(), 6);
 }
 
 #[test]

@@ -489,36 +489,14 @@ fn no_proxy_is_selected_by_two_plugins() {
 }
 
 #[test]
-fn twins_of_43b4065_become_what_a_first_run_writes() {
+fn twins_of_43b4065_are_refused() {
     let istio = include_str!("../../../../tests/meshes/istio-43b4065-twins.yaml");
     let gateway = include_str!("../../../../tests/meshes/envoy-gateway-43b4065-twins.yaml");
-    for (twins, original, mesh, kind) in [
-        (istio, ISTIO, "istio", "VirtualService"),
-        (gateway, GATEWAY, EG, "HTTPRoute"),
-    ] {
-        let converted = init(twins, mesh).unwrap();
-        let first = init(original, &format!("{mesh} --service checkout")).unwrap();
-        assert_eq!(written(&converted, kind), written(&first, kind));
-        let last = &converted.changes.last().unwrap().object["kind"];
-        assert_eq!(last, if mesh == EG { kind } else { "Release" });
-        let release = &written(&converted, "Release")[0];
-        assert_eq!(
-            release["spec"]["bind"],
-            json!([{ "name": "checkout", "port": 80 }])
-        );
-        assert_eq!(text(release, "/spec/routes/0/name"), Some("r1"));
-
-        let promoted = twins.replace("default: stable", "default: candidate");
-        for options in ["--remove", "--remove --service checkout"] {
-            let route = written(
-                &init(&promoted, &format!("{mesh} {options}")).unwrap(),
-                kind,
-            )[0]
-            .to_string();
-            assert!(
-                route.contains("checkout-candidate") && !route.contains("ombre"),
-                "{route}"
-            );
+    for (twins, mesh) in [(istio, "istio"), (gateway, EG)] {
+        for options in ["", " --remove"] {
+            let error = init(twins, &format!("{mesh}{options}")).unwrap_err();
+            let error = format!("{error:#}");
+            assert!(error.contains("`ombre init --for` of 0.7.0"), "{error}");
         }
     }
 }

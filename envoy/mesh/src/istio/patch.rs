@@ -300,7 +300,7 @@ fn route_match(route: &Route, name: &str, leg: &Leg, setup: &Setup<'_>) -> Value
     }
 }
 
-/// The keys have the form of twins, so that one plugin serves these rules and the twins of 43b4065.
+/// The keys have the form of twins, so that the filter reads both alike.
 fn action(
     kind: SpecifierKind,
     leg: &Leg,

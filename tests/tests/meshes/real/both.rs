@@ -55,8 +55,7 @@ on_both_control_planes!(
     adoption_restarts_and_removal_lose_no_request,
     candidate_fails_back_and_the_next_is_promoted,
     drift_holds_the_share_until_its_fix,
-    tutorial_promotes_rolls_back_and_goes_back,
-    twins_of_43b4065_work_and_are_converted
+    tutorial_promotes_rolls_back_and_goes_back
 );
 
 fn all_requests(mesh: &str) -> [Ask; 4] {
@@ -377,60 +376,4 @@ async fn drift_holds_the_share_until_its_fix(mesh: &'static str) -> Result<()> {
     );
     platform.fix(&message).await?;
     platform.splits(&cart, [STABLE, "next"]).await.map(drop)
-}
-
-async fn twins_of_43b4065_work_and_are_converted(mesh: &'static str) -> Result<()> {
-    let (mut platform, cart) = (Platform::start(mesh).await?, Ask::get("/cart"));
-    let twins = fs::read_to_string(example(&format!("{mesh}-43b4065-twins")))?;
-    if mesh != ISTIO {
-        let answer = platform.init_live("plugin", &["--service", STABLE]).await?;
-        for file in texts(&answer["written"])
-            .filter(|file| file.contains("/ombre-") && !file.contains("/shop."))
-        {
-            platform.cluster.apply(file.as_ref()).await?;
-        }
-    }
-    platform
-        .apply_text(
-            "twins",
-            &twins.replace("file:///ombre.wasm", &platform.filter_url()?),
-        )
-        .await?;
-    if mesh == ISTIO {
-        // These twins have never worked where istiod filters a gateway's clusters.
-        let annotations = json!({ "envoyfilter.istio.io/referenced-services": "ombre/ombre.ombre.svc.cluster.local" });
-        let metadata = json!({ "name": "controller", "namespace": "istio-system", "annotations": annotations });
-        platform.apply_text("cluster", &json!({ "apiVersion": "networking.istio.io/v1alpha3", "kind": "EnvoyFilter", "metadata": metadata, "spec": {} }).to_string()).await?;
-    }
-    platform.run_gateway(&["ombre_controller"]).await?;
-    platform.set_weight(SERVICE, 50).await?;
-    let users = platform.splits(&cart, [STABLE, CANDIDATE]).await?;
-
-    // In Envoy Gateway the candidate's users get the stable version between the two steps.
-    let moving = (mesh != ISTIO).then_some(CANDIDATE);
-    let load = platform
-        .steady_load_except(&all_requests(mesh)[..3], moving)
-        .await?;
-    let answer = platform.init_live("converted", &[]).await?;
-    for file in texts(&answer["written"]) {
-        platform.cluster.apply(file.as_ref()).await?;
-        if file == answer["release"] && mesh != ISTIO {
-            platform.condition(SERVICE, "Routed", "Drifted").await?;
-            platform.splits(&cart, [STABLE]).await?;
-        }
-        if file == answer["route"] {
-            eventually(LONG, "the proxy has the route", async || {
-                let routes = recording::dump(ADMIN).await?["routes"].to_string();
-                ensure!(routes.contains("ombre-") && !routes.contains("x-ombre-backend"));
-                Ok(())
-            })
-            .await?;
-        }
-    }
-    platform.splits(&neighbor(mesh), [DOCS]).await?;
-    platform.condition(SERVICE, "Routed", "Routed").await?;
-    let report = load.stop().await?;
-    ensure!(platform.served(&cart).await? == users);
-    report.check()?;
-    others_are_untouched(&platform).await
 }

@@ -150,54 +150,6 @@ spec:
         Ok(())
     }
 
-    #[tokio::test]
-    #[ignore = "needs ENVOY_GATEWAY_PATH"]
-    async fn objects_of_43b4065_work_and_are_repaired() -> Result<()> {
-        if !network::is_own()? {
-            return Ok(());
-        }
-        let mut platform = Platform::start(GATEWAY).await?;
-        platform
-            .kubectl("delete envoyextensionpolicy,clienttrafficpolicy -n edge --all")
-            .await?;
-        for name in ["43b4065", "43b4065-twins", "rule-policies"] {
-            platform
-                .cluster
-                .apply(&example(&format!("{GATEWAY}-{name}")))
-                .await?;
-        }
-        let own =
-            json!({ "group": "gateway.envoyproxy.io", "kind": "EnvoyProxy", "name": "ombre" });
-        let patch = json!({ "spec": { "infrastructure": { "parametersRef": own } } });
-        platform
-            .kubectl(&format!(
-                "patch gateway public -n edge --type=merge -p {patch}"
-            ))
-            .await?;
-        platform.run_gateway(&["ombre_controller"]).await?;
-        platform.set_weight(SERVICE, 50).await?;
-        platform
-            .splits(&Ask::get("/cart"), [STABLE, CANDIDATE])
-            .await?;
-        guests_pass(&platform, USERS)
-            .await
-            .context("the twins were safe already")?;
-
-        let (kinds, live) = (
-            "gatewayclass,gateway,envoyproxy,clienttrafficpolicy,envoyextensionpolicy",
-            platform.path("live.yaml"),
-        );
-        std::fs::write(
-            &live,
-            platform.kubectl(&format!("get {kinds} -A -o yaml")).await?,
-        )?;
-        platform
-            .apply_all(&platform.init(&live, "repaired", &[])?)
-            .await?;
-        has_its_settings(&mut platform).await?;
-        guests_pass(&platform, 0).await
-    }
-
     /// M9, M13 and M14: the Service also has a port for gRPC, whose route has no host names.
     #[tokio::test]
     #[ignore = "needs ENVOY_GATEWAY_PATH and ENVOY_GATEWAY_QUICKSTART"]
