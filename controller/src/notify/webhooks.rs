@@ -11,7 +11,6 @@ use std::time::Duration;
 
 use anyhow::ensure;
 use reqwest::{Client, Url};
-use serde_json::Value;
 use tokio::sync::broadcast::Receiver;
 use tokio::sync::broadcast::error::RecvError;
 use tokio::sync::watch;

@@ -72,9 +72,6 @@ pub(crate) struct ServiceView {
     pub since: Moment,
     /// What happened then, and why.
     pub why: String,
-    /// The `reason` of the command that moved it then, if one did.
-    #[serde(skip)]
-    pub command_reason: Option<String>,
     /// What a person should do. Empty while it goes on by itself.
     pub needs_person: Vec<String>,
     /// How many of the Envoys that serve run its newest decision.
@@ -323,7 +320,6 @@ impl ServiceView {
             writes: release.phase.owner(),
             since: runtime.metrics.moved,
             why,
-            command_reason: runtime.last_move.reason.clone(),
             needs_person: sentences::asks(service, member)
                 .into_iter()
                 .chain(sentences::concerns(service, member))

@@ -46,11 +46,7 @@ pub fn read(dir: &Path) -> Option<Documents> {
     let (policy, decisions) = (read(Kind::Policy), read(Kind::Decisions));
     let (policy, decisions) = (policy?, decisions?);
     split(&join(&policy, &decisions)).ok()?;
-    Some(Documents {
-        policy,
-        decisions,
-        names: None,
-    })
+    Some(Documents { policy, decisions })
 }
 
 /// Refuses an empty database where something was published before. SQLite would take it for a new one.

@@ -2,14 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use anyhow::ensure;
 use ombre_kubernetes::binding::Binding;
 
 use crate::args::MeshArgs;
 use crate::catalog::{ENVOY_FILTER, RELEASE};
 use crate::gateway::twins;
 use crate::istio::patch::{self, Filters};
-use crate::manifest::{described, text};
+use crate::manifest::text;
 use crate::outcome::{File, Outcome};
 use crate::route::Route;
 use crate::setup::{Setup, services_of};
@@ -17,7 +16,7 @@ use crate::{adoption, plugins};
 
 /// Removes the Releases that `args` chooses. The plugins go only if the operator `has_given_plugins`.
 pub(crate) fn remove(
-    mut routes: Vec<Route>,
+    routes: Vec<Route>,
     has_given_plugins: bool,
     args: &MeshArgs,
     setup: &Setup<'_>,

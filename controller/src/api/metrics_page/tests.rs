@@ -30,7 +30,6 @@ fn release(service: &str, held_by: &[&'static str], metrics: ReleaseMetrics) -> 
         writes: WriteOwner::Stable,
         since: AT,
         why: String::new(),
-        command_reason: None,
         needs_person: Vec::new(),
         envoys: Running::default(),
         group: None,

@@ -20,7 +20,7 @@ async fn ask(fixture: &Fixture, kind: &str, after: u64, format: &str) -> Option<
 
 #[tokio::test]
 async fn filter_of_another_format_gets_nothing() {
-    let mut fixture = Fixture::new(Duration::from_millis(1));
+    let fixture = Fixture::new(Duration::from_millis(1));
     fixture.publish("a");
     for (kind, format) in [("policy", "2"), ("policy", "99"), ("decisions", "99")] {
         assert_eq!(

@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use reqwest::Url;
-use serde_json::Value;
 
 use super::rejection::Rejection;
 use crate::notify::BusEvent;

@@ -10,7 +10,6 @@ use tracing::{error, warn};
 use super::commit::Change;
 use super::{Publisher, State, next};
 use crate::clock::wall;
-use crate::policies::published::PublishedDocuments;
 use crate::store::PublishedPolicy;
 use crate::store::access::StoreUnavailable;
 

@@ -209,7 +209,6 @@ fn everything_moves_to_a_file_and_back() {
         policy: None,
         overrides: None,
         decisions: b"decisions",
-        earlier: None,
     };
     store.save_published(&published).unwrap();
     let change = Change {

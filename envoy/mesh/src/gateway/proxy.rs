@@ -6,7 +6,7 @@ use anyhow::{Context, bail, ensure};
 use ombre_envoy::CONTROLLER;
 use serde_json::{Value, json};
 
-use super::bootstrap::{self, Delivery, add_cluster, clusters_of, controller};
+use super::bootstrap::{self, Delivery, add_cluster, controller};
 use super::filter_order;
 use super::policies::Gateway;
 use crate::catalog::{Catalog, ENVOY_PROXY, GATEWAY, GATEWAY_CLASS};

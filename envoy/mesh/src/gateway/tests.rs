@@ -216,7 +216,7 @@ fn every_policy_that_reaches_the_gateway_is_edited() {
 
 #[test]
 fn proxy_of_43b4065_is_refused() {
-    let error = format!("{:#}", init(&[RELEASED]).unwrap_err());
+    let error = format!("{:#}", init(&[RELEASED]).err().unwrap());
     assert!(
         error.contains("EnvoyProxy") && error.contains("of 0.7.0"),
         "{error}"
@@ -281,4 +281,15 @@ fn octal_numbers_and_the_nulls_of_a_patch_keep_their_meaning() {
     let proxies = written(&init(&[&proxy, ROUTE]).unwrap(), "EnvoyProxy");
     let patch = proxies[0].pointer("/spec/provider/kubernetes/envoyDeployment/patch/value");
     assert_eq!(patch, Some(&json!({ "mode": 0o440, "user": null })));
+}
+
+#[test]
+fn another_filter_url_keeps_the_secret() {
+    let plugin = RELEASED
+        .split("\n---\n")
+        .find(|it| it.contains("kind: EnvoyExtensionPolicy"));
+    let outcome = init(&[plugin.unwrap()]).unwrap();
+    let entry = &written(&outcome, "EnvoyExtensionPolicy")[0]["spec"]["wasm"][0];
+    assert_eq!(entry["config"]["secret"], "only-for-tests-0123456789");
+    assert_eq!(entry["code"]["type"], "Image");
 }

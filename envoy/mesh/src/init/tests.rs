@@ -494,7 +494,7 @@ fn twins_of_43b4065_are_refused() {
     let gateway = include_str!("../../../../tests/meshes/envoy-gateway-43b4065-twins.yaml");
     for (twins, mesh) in [(istio, "istio"), (gateway, EG)] {
         for options in ["", " --remove"] {
-            let error = init(twins, &format!("{mesh}{options}")).unwrap_err();
+            let error = init(twins, &format!("{mesh}{options}")).err().unwrap();
             let error = format!("{error:#}");
             assert!(error.contains("`ombre init --for` of 0.7.0"), "{error}");
         }

@@ -13,7 +13,7 @@ mod long {
     use serde_json::{Value, json};
 
     use crate::meshes::generated::{CANDIDATE, GATEWAY, SERVICE, STABLE, example};
-    use crate::meshes::real::platform::{ADMIN, Platform, USERS};
+    use crate::meshes::real::platform::{ADMIN, Platform};
     use crate::meshes::recording;
 
     const ROUTE_POLICY: &str = "
