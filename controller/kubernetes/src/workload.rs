@@ -200,7 +200,7 @@ impl Memory {
             .waits
             .entry(wait)
             .or_insert((inputs.now, inputs.published));
-        let is_behind = wait == Wait::Drained
+        let is_behind = matches!(wait, Wait::Drained | Wait::StableDrained)
             && inputs
                 .applied
                 .iter()

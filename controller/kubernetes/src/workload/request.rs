@@ -67,8 +67,10 @@ pub(super) enum Wait {
     Ready,
     Unready,
     Stuck,
-    /// Every proxy has stopped using the pods that the write removes.
+    /// Every proxy has stopped using the candidate's pods that the write removes.
     Drained,
+    /// The same for the stable pods.
+    StableDrained,
 }
 
 impl From<Request> for Step {

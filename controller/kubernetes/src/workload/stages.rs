@@ -322,7 +322,7 @@ fn grown(view: &View<'_>, canary: &Canary) -> Option<Transition> {
 
 /// The stable pods stay as they are until the watch has ended, unless a hotfix waits for the candidate.
 fn promote(view: &View<'_>, canary: &Canary) -> Option<Transition> {
-    let drained = Some((Wait::Drained, view.drain()));
+    let drained = Some((Wait::StableDrained, view.drain()));
     (view.provisional != Some(&Provisional::Promotion) || view.has_waiting_hotfix())
         .then(|| (Stage::Promoting(canary.clone()), drained))
 }
