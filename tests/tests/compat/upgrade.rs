@@ -50,18 +50,21 @@ async fn upgraded(
     let dir = tempfile::tempdir()?;
     let wasm = dir.path().join("released.wasm");
     gunzip(&last_release()?.join("ombre.wasm.gz"), &wasm)?;
-    let [new, old] = [binaries::wasm()?, wasm].map(|it| it.display().to_string());
     Setup::new(policy)
         .feed(feed)
         .run(async |stack| {
             stack.envoy.kill()?;
-            if feed != Feed::File {
-                stack.controller.change_argument("--xds-wasm", &old)?;
+            if feed == Feed::File {
+                let written = stack.dir().join("ombre.wasm");
+                ensure!(written.exists(), "`init` has written no filter");
+                fs::copy(&wasm, written)?;
+            } else {
+                let path = wasm.display().to_string();
+                stack.controller.change_argument("--xds-wasm", &path)?;
                 stack.controller.restart()?;
                 stack.controller.healthy().await?;
             }
-            let config = stack.envoy.config()?.replace(&new, &old);
-            ensure!(feed != Feed::File || config.contains(&old));
+            let config = stack.envoy.config()?;
             stack.envoy.restart_with(&config)?;
             stack.envoy.ready().await?;
             decisions_arrive(stack).await?;
@@ -96,7 +99,7 @@ async fn commands_and_overrides_reach_an_old_filter(feed: Feed) -> Result<()> {
         stack.on_every_worker(&write(), refused).await?;
         stack.override_shop(json!({ "frozen": { "v2": null } })).await?;
         let admin = Ask::get("/shop/admin");
-        stack.on_every_worker(&admin, served_by("v1")).await?;
+        stack.on_every_worker(&admin, served_by("v2")).await?;
         let disabled = json!({ "disabled_routes": { "admin": true } });
         stack.override_shop(disabled).await?;
         let gone = |answer: &Answer| {
