@@ -98,7 +98,11 @@ mod long {
             .shows(CHECKOUT, "Promoted Promoted")
             .await?;
         // The Deployment's new pods start with the fault of their image.
-        repository.stalls("Finishing StableFailing").await?;
+        repository
+            .team
+            .shop
+            .shows(CHECKOUT, "Finishing StableFailing")
+            .await?;
         kubelet.set_faults("checkout:broken", failing(0.0)).await;
         repository.rests_on("broken").await
     }

@@ -92,13 +92,16 @@ mod long {
                 r#"mkdir old
                 git -c safe.directory="$OMBRE" -C "$OMBRE" archive {commit} deploy LICENSE | tar -x -C old
                 old/deploy/oci-image '{program}' {version} old/image.tar
-                ctr images import --base-name docker.io/library/ombre old/image.tar"#
+                ctr images import --base-name docker.io/library/ombre old/image.tar
+                tag=$(grep -A1 envoyproxy/envoy old/deploy/helm/ombre/values.yaml | sed -n 's/.*tag: //p')
+                ctr images tag --force "$(ctr images ls -q | grep -m1 envoyproxy/envoy:)" "docker.io/envoyproxy/envoy:$tag""#
             ))
             .await?;
             site.install("old/deploy/helm/ombre").await?;
             let load = site.load().await?;
             site.set_image("v2").await?;
             site.shows(r#""phase":"Progressing""#).await?;
+            let early_users = site.load_that_keeps("v2").await?;
 
             let crds = format!("kubectl apply --server-side --force-conflicts -f {CHART}/crds");
             node.shell(&crds).await?;
@@ -106,6 +109,7 @@ mod long {
             site.wait().await?;
             site.old_pods_are_gone().await?;
             loses_nothing(load).await?;
+            loses_nothing(early_users).await?;
             site.serves("v2").await
         })
         .await

@@ -171,6 +171,26 @@ impl<'n> Site<'n> {
         Load::start(self.gateway().await?, CONNECTIONS, PACE, shots.collect())
     }
 
+    /// The same for 200 users, of whom those who have this version now must keep it.
+    pub(super) async fn load_that_keeps(&self, version: &str) -> Result<Load> {
+        let gateway = self.gateway().await?;
+        let shots = eventually(
+            RELEASE_TIMEOUT,
+            &format!("{version} has users"),
+            async || {
+                let mut shots = Vec::new();
+                for user in 0..200 {
+                    let has_it = ask(gateway, &order(user)).await?.echo()?.version == version;
+                    shots.push(Shot::new("kept", order(user), has_it.then_some(version)));
+                }
+                ensure!(shots.iter().filter(|it| it.version.is_some()).count() >= 10);
+                Ok(shots)
+            },
+        )
+        .await?;
+        Load::start(gateway, CONNECTIONS, PACE, shots)
+    }
+
     /// Waits until the pods that were replaced have ended, so that the load has seen that.
     pub(super) async fn old_pods_are_gone(&self) -> Result<()> {
         eventually(RELEASE_TIMEOUT, "no pod terminates", async || {
