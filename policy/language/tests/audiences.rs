@@ -627,6 +627,24 @@ fn shared_number_reports_the_reason_that_chose() {
 }
 
 #[test]
+fn rule_chooses_between_builds_for_a_minor_that_neither_has() {
+    let versions =
+        "versions: [{ name: v1, cluster: a, api: v1.2 }, { name: rc, api: v1.2, cluster: b }]";
+    for (weight, version) in [(0, "rc"), (100, "v1")] {
+        let rule = format!(
+            "{{ audience: {{ header: x-api-version, present: true }}, version: {version} }}"
+        );
+        let fields =
+            format!("{versions}, rollout: {{ candidate: rc, weight: {weight} }}, rules: [{rule}]");
+        for asked in ["v1.1", "v1.9"] {
+            let found = explained(&mut active(&fields, ""), "x-api-version", asked);
+            let found = [found.version.unwrap(), found.reason.unwrap()];
+            assert_eq!(found, [version, "rule"], "{asked} at {weight}%");
+        }
+    }
+}
+
+#[test]
 fn client_of_one_api_follows_its_rollout_whatever_points_to_another() {
     let release = "versions: [{ name: v1, cluster: a }, { name: rc, api: v1, cluster: b }, { name: v2, cluster: c }], \
                    rollout: { candidate: rc, weight: 100 }";

@@ -75,7 +75,10 @@ impl<'a, E: Fn() -> [u8; 16]> Chooser<'a, '_, E> {
             // Nothing that leads to another API may hide this one's rollout.
             let versions = self.service.numbered().map(|(version, _)| version);
             let others = versions.filter(|it| number(*it) != number(serving));
-            self.unasked(offers, others.fold(kept, Versions::with), placed)
+            // The number that serves may differ from the requested minor.
+            let among_builds = self.placed().filter(|it| number(it.0) == number(serving));
+            let passed_over = others.fold(kept, Versions::with);
+            self.unasked(offers, passed_over, placed.or(among_builds))
         };
         Ok((is_shared.then(unasked))
             .filter(|(version, _)| number(*version) == number(serving))
