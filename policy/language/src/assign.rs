@@ -52,7 +52,7 @@ pub fn assign<'p>(service: &'p ServicePlan, unit: &[u8]) -> impl Iterator<Item =
     })
 }
 
-/// Reads a [list of ids](crate::id_list) in UTF-8 or UTF-16, and hands over each id with its groups. An id that is longer
+/// Reads a list of ids in UTF-8 or UTF-16, and hands over each id with its groups. An id that is longer
 /// than 256 bytes has no group. Returns the doubts about the list.
 ///
 /// # Errors
