@@ -149,7 +149,8 @@ fn quiet_traffic_shows_a_lost_access_check() {
 /// Every 20 s, another user takes the place of one at `/online`.
 #[test]
 fn map_that_changes_as_its_only_caller_moves_loses_no_field() {
-    for seed in 0..20 {
+    // In the last three, the caller moves while the map still has one of its first keys.
+    for seed in (0..20).chain([82, 155, 405]) {
         let mut api = properties::world(seed, 2.0, |api| api.users = 1.0);
         assert_eq!(api.release(), Promoted, "seed {seed}: {:?}", found(&api));
     }

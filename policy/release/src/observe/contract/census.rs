@@ -1,7 +1,8 @@
 //! Counts the users who got each field, in one pass over the responses of an endpoint. That tells which few fields are
 //! worth a test.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
+use std::ops::Range;
 
 use ombre_plan::json::{Kind, Step};
 
@@ -14,6 +15,8 @@ use crate::tick::{Side, Sides};
 const MAP_KEYS: usize = 256;
 /// A build that renames every key of an object makes two generations of them.
 const GENERATIONS: usize = 3;
+/// Fewer may be an optional field that gave way to another, and a renamed one.
+const REPLACEMENTS: usize = 3;
 
 pub(super) struct Census<'r> {
     /// In the order of their first appearance, so that the result does not depend on the hasher.
@@ -28,17 +31,22 @@ struct Tally<'r> {
     users: Sides<Users>,
     /// The responses that have it.
     outlines: usize,
-    keys: Keys<'r>,
+    /// The positions from the first to the last of these, among all responses.
+    span: Range<usize>,
+    keys: Keys,
 }
 
 /// The keys below one path.
 #[derive(Default)]
-struct Keys<'r> {
+struct Keys {
     different: usize,
     most_at_once: usize,
-    /// The responses that have brought a new one, and the last of these.
-    generations: usize,
-    newest: Option<&'r Outline>,
+    /// The positions of the responses that have brought a new one.
+    arrivals: BTreeSet<usize>,
+    /// The positions after the last response with each.
+    departures: BTreeSet<usize>,
+    /// Whether one has come back after a response without it.
+    has_returned: bool,
     /// Whether one is in every response.
     has_fixed: bool,
 }
@@ -75,14 +83,14 @@ pub(super) struct Gap<'r> {
 impl<'r> Census<'r> {
     pub(super) fn of(outlines: impl Iterator<Item = (&'r Outline, Sides<u32>)>) -> Self {
         let (mut tallies, mut positions) = (Vec::<Tally<'_>>::new(), HashMap::new());
-        for (outline, users) in outlines {
+        for (position, (outline, users)) in outlines.enumerate() {
             for node in outline.nodes() {
                 let at = *positions.entry(node.path).or_insert(tallies.len());
                 if at == tallies.len() {
-                    tallies.push(Tally::new(node, outline));
+                    tallies.push(Tally::new(node, outline, position));
                 }
                 if let Some(tally) = tallies.get_mut(at) {
-                    tally.add(node, users);
+                    tally.add(node, users, position);
                 }
             }
         }
@@ -107,11 +115,12 @@ impl<'r> Census<'r> {
     fn count_keys(&mut self) {
         let keys = self.tallies.iter();
         let keys = keys.filter(|it| matches!(it.node.field.step, Step::Key(_)));
-        let keys = Vec::from_iter(keys.map(|it| (it.node.parent, it.outline, it.outlines)));
-        for (parent, first, outlines) in keys {
+        let keys = Vec::from_iter(keys.map(|it| (it.node.parent, it.span.clone(), it.outlines)));
+        for (parent, span, outlines) in keys {
             let at = self.positions.get(&parent);
             if let Some(object) = at.and_then(|at| self.tallies.get_mut(*at)) {
-                object.keys.add(first, outlines == object.outlines);
+                object.keys.add(&span, outlines);
+                object.keys.has_fixed |= outlines == object.outlines;
             }
         }
     }
@@ -147,18 +156,20 @@ impl<'r> Census<'r> {
 }
 
 impl<'r> Tally<'r> {
-    fn new(node: &'r Node, outline: &'r Outline) -> Self {
+    fn new(node: &'r Node, outline: &'r Outline, position: usize) -> Self {
         Self {
             node,
             outline,
             users: Sides::default(),
             outlines: 0,
+            span: position..position,
             keys: Keys::default(),
         }
     }
 
-    fn add(&mut self, node: &Node, users: Sides<u32>) {
+    fn add(&mut self, node: &Node, users: Sides<u32>, position: usize) {
         self.outlines += 1;
+        self.span.end = position + 1;
         self.keys.most_at_once = self.keys.most_at_once.max(node.children.into());
         for side in Side::BOTH.into_iter().filter(|it| users[*it] > 0) {
             self.users[side].add(node, users[side]);
@@ -166,21 +177,24 @@ impl<'r> Tally<'r> {
     }
 }
 
-impl<'r> Keys<'r> {
-    /// Takes them in the order of their `first` responses.
-    fn add(&mut self, first: &'r Outline, is_fixed: bool) {
-        let before = self.newest.replace(first);
+impl Keys {
+    /// Adds a key that so many responses of this span have.
+    fn add(&mut self, span: &Range<usize>, outlines: usize) {
         self.different += 1;
-        self.generations += usize::from(before.is_none_or(|it| !std::ptr::eq(it, first)));
-        self.has_fixed |= is_fixed;
+        self.arrivals.insert(span.start);
+        self.departures.insert(span.end);
+        self.has_returned |= outlines < span.len();
     }
 
     fn are_entries(&self) -> bool {
         self.different > MAP_KEYS.max(2 * self.most_at_once)
     }
 
-    const fn are_transient(&self) -> bool {
-        !self.has_fixed && self.generations >= GENERATIONS
+    /// A young map may still have one of its first keys. Unlike optional fields, its others have left for good.
+    fn are_transient(&self) -> bool {
+        let replacements = self.arrivals.intersection(&self.departures).count();
+        !self.has_fixed && self.arrivals.len() >= GENERATIONS
+            || !self.has_returned && replacements >= REPLACEMENTS
     }
 }
 
