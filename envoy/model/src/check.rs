@@ -1,4 +1,4 @@
-//! What `ombre doctor` finds in the configuration of a running Envoy: the [changes](crate::changes) that `ombre init` would
+//! What `ombre doctor` finds in the configuration of a running Envoy: the changes that `ombre init` would
 //! make, and the faults that `init` cannot see or fix. No sentence has the secret.
 
 mod audiences;

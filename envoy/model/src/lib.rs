@@ -1,6 +1,6 @@
 //! An Envoy's configuration: what it has of ombre, and how to add, update, convert and remove it.
 //!
-//! A [`configuration::Configuration`] holds the documents, and a [`model::Model`] reads them. [`changes::Changes`] lists
+//! A [`configuration::Configuration`] holds the documents, and a [`model::Model`] reads them. `changes::Changes` lists
 //! what separates the model from a policy: `ombre init` applies that list, and `ombre doctor` prints it. Nothing here
 //! knows files, clocks or sockets.
 
