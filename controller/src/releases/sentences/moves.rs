@@ -29,8 +29,6 @@ pub(in crate::releases) struct LastMove {
     pub(in crate::releases) text: String,
     /// The reason alone. A fail-back of several steps keeps that of the first one.
     pub(in crate::releases) because: Option<String>,
-    /// The `reason` of the command that caused it, if one did.
-    pub(in crate::releases) reason: Option<String>,
     /// If it is a step of a fail-back, the failed requests that led to it.
     pub(in crate::releases) exemplars: Vec<Exemplar>,
     /// The same for the rows that explain it.
@@ -61,7 +59,6 @@ impl LastMove {
             at: entry.at,
             text: entry.sentence().to_owned(),
             because,
-            reason: entry.reason.clone(),
             exemplars: entry.exemplars(),
             endpoints: entry.endpoints(),
         }
