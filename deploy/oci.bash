@@ -19,7 +19,8 @@ add_libraries() {
     for program in "$@"; do
         # A static program has no loader.
         loader=$(ldd "$program" 2>/dev/null | grep -oP '^\s+\K/\S+') || continue
-        directory=$("$loader" --help | grep -oPm 1 '/\S+(?= \(system search path\))')
+        # In a pipe, the loader could die of SIGPIPE when grep stops at the first match.
+        directory=$(grep -oPm 1 '/\S+(?= \(system search path\))' <<<"$("$loader" --help)")
         install -D "$loader" "$root$loader"
         for library in $(ldd "$program" | grep -oP '=> \K/\S+'); do
             install -D "$library" "$root$directory/${library##*/}"
