@@ -45,12 +45,12 @@ find_for_quick_tests() {
 
 find_for_other_tests() {
     [ -n "${POSTGRES_PATH:-}" ] || skip 'several controllers and experiments, which need PostgreSQL' \
-        experiments installing::demo::long kubernetes::{node::incidents,outages} leader older_setups::blind_spots::long \
+        experiments installing::demo::long kubernetes::{node::incidents,outages} leader releasing::statistics::blind_spots::long \
         operating::{leader,provisional,several} releasing::shipping::{,lost_state::}long several_controllers shared_access
     command -v openssl >/dev/null || (apt_install openssl) || skip 'certificates that only openssl makes' postgres
     { command -v jq && command -v git || (apt_install jq git); } >/dev/null ||
         skip 'the CI recipes, which need jq and git' releasing::shipping::recipes
-    needs prometheus PROMETHEUS_PATH operating::alerts older_setups::evidence releasing::guardrails
+    needs prometheus PROMETHEUS_PATH operating::alerts releasing::statistics::sources releasing::guardrails
     needs faketime FAKETIME_PATH releasing::interruptions installing::doctor operating::envoys::long
     needs nginx NGINX_PATH installing::init::{pages,unnoticed::releasing} traffic::audiences traffic::caches traffic::chains::users traffic::spellings::long
     needs kubernetes KUBERNETES_PATH kubernetes

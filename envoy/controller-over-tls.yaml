@@ -26,7 +26,7 @@
             tls_params: { ecdh_curves: [P-256, P-384] }
             # This Envoy's own certificate. One of its DNS names or URIs must be the `node.id`, a SPIFFE URI with its
             # trust domain and its whole path. If the controller asks for no certificate, leave it out, and put a token
-            # into the poller's configuration: '{"cluster": "ombre_controller", "token": "ombre_.."}', and into the
+            # into the filter's configuration: `"token": "ombre_.."`, and into the
             # `grpc_service` of the sink: `initial_metadata: [{ key: authorization, value: Bearer ombre_.. }]`.
             tls_certificates:
               - certificate_chain: { filename: /etc/ombre/envoy.pem }

@@ -1,23 +1,8 @@
 # An example with Envoy's own features around ombre, in the order in which a request meets them:
 # authentication, the version (ombre), rate limits by route and version, and the cluster of the version,
 # isolated from the others. Responses get CORS headers and one error format, and Envoy counts requests for
-# each cohort. Copy the parts that you need. envoy/envoy.yaml explains the rest.
-
-bootstrap_extensions:
-  - name: envoy.bootstrap.wasm
-    typed_config:
-      "@type": type.googleapis.com/envoy.extensions.wasm.v3.WasmService
-      singleton: true
-      config:
-        name: ombre_poller
-        root_id: poller
-        configuration:
-          "@type": type.googleapis.com/google.protobuf.StringValue
-          value: '{"cluster": "ombre_controller"}'
-        vm_config: &ombre_vm
-          vm_id: ombre
-          runtime: envoy.wasm.runtime.v8
-          code: { local: { filename: target/ombre.wasm } }
+# each cohort. Copy the parts that you need. envoy/minimal.yaml explains ombre's own.
+# Replace the secret everywhere by the output of `openssl rand -hex 16`: it keeps clients from choosing a version.
 
 node: { id: envoy-1, cluster: ombre-demo }
 
@@ -41,17 +26,12 @@ static_resources:
                     typed_config:
                       "@type": type.googleapis.com/envoy.extensions.http.early_header_mutation.header_mutation.v3.HeaderMutation
                       mutations:
+                        # The filter removes these too, but not while it is bypassed.
                         - remove_on_match: { key_matcher: { prefix: x-ombre-, ignore_case: true } }
                         # Only the tagging service may set this header (ext_authz, below).
                         - remove: x-traffic-tag
                         # Only authentication may set this header (forward_username_header, below).
                         - remove: x-user-id
-                        - append:
-                            header: { key: x-ombre-cluster, value: demo_v1 }
-                            append_action: OVERWRITE_IF_EXISTS_OR_ADD
-                        - append:
-                            header: { key: connection, value: upgrade }
-                            append_action: OVERWRITE_IF_EXISTS
 
                 http_filters:
                   # CORS comes first: a browser's preflight has no credentials, and a page can read an error
@@ -88,11 +68,15 @@ static_resources:
                     typed_config:
                       "@type": type.googleapis.com/envoy.extensions.filters.http.wasm.v3.Wasm
                       config:
-                        name: ombre
-                        root_id: worker
-                        vm_config: *ombre_vm
-                        failure_policy: FAIL_RELOAD
-                        reload_config: { backoff: { base_interval: 0.02s } }
+                        failure_policy: FAIL_OPEN
+                        configuration:
+                          "@type": type.googleapis.com/google.protobuf.StringValue
+                          value: '{"cluster": "ombre_controller", "secret": "replace-this-secret", "specifier": true}'
+                        vm_config:
+                          vm_id: ombre
+                          code:
+                            local:
+                              filename: target/ombre.wasm
 
                   # Rate limits come after ombre, because they match its decision in x-ombre-decision:
                   # `route=<route>;version=<version>;reason=<why>`. A limit for one version on one route matches
@@ -171,18 +155,40 @@ static_resources:
                           headers: [{ name: x-ombre-group, string_match: { safe_regex: { regex: "(.*,)?checkout-flow-v2=treatment(,.*)?" } } }]
                       routes:
                         - match: { prefix: / }
-                          route: { cluster_header: x-ombre-cluster, timeout: 15s }
-                  response_headers_to_add:
-                    - header: { key: x-ombre-decision, value: "%REQ(x-ombre-decision)%" }
-                      append_action: OVERWRITE_IF_EXISTS_OR_ADD
-                    - header: { key: x-ombre-trace, value: "%FILTER_STATE(wasm.ombre_trace:PLAIN)%" }
-                      append_action: OVERWRITE_IF_EXISTS_OR_ADD
-                    - header: { key: set-cookie, value: "%REQ(x-ombre-set-cookie)%" }
-                      append_action: APPEND_IF_EXISTS_OR_ADD
-                    - header: { key: vary, value: "%REQ(x-ombre-vary)%" }
-                      append_action: APPEND_IF_EXISTS_OR_ADD
-                    - header: { key: cache-control, value: "%REQ(x-ombre-cache-control)%" }
-                      append_action: APPEND_IF_EXISTS_OR_ADD
+                          route: { cluster_specifier_plugin: shop, timeout: 15s }
+                  request_headers_to_remove: [x-ombre-route]
+                  cluster_specifier_plugins:
+                    - extension:
+                        name: shop
+                        typed_config:
+                          "@type": type.googleapis.com/envoy.extensions.router.cluster_specifiers.matcher.v3.MatcherClusterSpecifier
+                          cluster_matcher:
+                            matcher_tree:
+                              input:
+                                name: x-ombre-route
+                                typed_config:
+                                  "@type": type.googleapis.com/envoy.type.matcher.v3.HttpRequestHeaderMatchInput
+                                  header_name: x-ombre-route
+                              exact_match_map:
+                                map:
+                                  replace-this-secret/demo_v1:
+                                    action:
+                                      name: demo_v1
+                                      typed_config:
+                                        "@type": type.googleapis.com/envoy.extensions.router.cluster_specifiers.matcher.v3.ClusterAction
+                                        cluster: demo_v1
+                                  replace-this-secret/demo_v2:
+                                    action:
+                                      name: demo_v2
+                                      typed_config:
+                                        "@type": type.googleapis.com/envoy.extensions.router.cluster_specifiers.matcher.v3.ClusterAction
+                                        cluster: demo_v2
+                            on_no_match:
+                              action:
+                                name: demo_v1
+                                typed_config:
+                                  "@type": type.googleapis.com/envoy.extensions.router.cluster_specifiers.matcher.v3.ClusterAction
+                                  cluster: demo_v1
 
   clusters:
     # Each version has its own limits, so a version that hangs does not affect the other. Above the limits,
@@ -227,6 +233,7 @@ static_resources:
           explicit_http_config:
             http2_protocol_options: { connection_keepalive: { interval: 10s, timeout: 5s } }
 
+# Optional: pushes the statistics that the filter's own reports lack, as `ombre init --statistics` does.
 stats_flush_interval: 1s
 stats_sinks:
   - name: envoy.stat_sinks.open_telemetry
@@ -239,7 +246,7 @@ stats_sinks:
         - name: envoy.tracers.opentelemetry.resource_detectors.static_config
           typed_config:
             "@type": type.googleapis.com/envoy.extensions.tracers.opentelemetry.resource_detectors.v3.StaticConfigResourceDetectorConfig
-            attributes: { node: envoy-1 } # The same as `node.id`.
+            attributes: { node: envoy-1 } # The same as `node.id`. # The same as `node.id`.
       custom_metric_conversions:
         matcher_list:
           matchers:

@@ -58,7 +58,7 @@ pub(crate) async fn measure(
         Feed::Sotw => ", xDS",
         Feed::Delta => ", delta xDS",
     };
-    let setup = Setup::with_cluster_header(&policy(routes, 0)).feed(feed);
+    let setup = Setup::new(&policy(routes, 0)).feed(feed);
     let [(first_name, first), (second_name, second)] = match pair {
         Pair::Filters => FilterKind::ALL.map(|it| (it.name(), setup.clone().filter(it))),
         Pair::Controllers(other) => [

@@ -29,7 +29,7 @@ pub(crate) async fn measure() -> Result<()> {
         }
         Ok(sizes)
     };
-    let sizes = Setup::with_cluster_header(&format!("{SHOP}{RULE}"))
+    let sizes = Setup::new(&format!("{SHOP}{RULE}"))
         .file("ids.txt", &ids)
         .run(edit_all)
         .await?;

@@ -11,7 +11,7 @@ use ombre_tests::poll::eventually;
 use ombre_tests::postgres::Postgres;
 use ombre_tests::several::{another_controller, database};
 use ombre_tests::simulated::{SimulatedEnvoy, Simulation};
-use ombre_tests::stack::{NO_PUSHES, Setup, Stack};
+use ombre_tests::stack::{Setup, Stack};
 use serde::Serialize;
 use serde_json::{Value, json};
 use tokio::time::sleep;
@@ -85,12 +85,13 @@ pub(crate) async fn measure(time: Duration) -> Result<()> {
     for size in SIZES {
         let database = (size.controllers > 1).then(database).transpose()?;
         let store = database.as_ref().map(|it| format!("--store={}", it.url()));
-        let setup = Setup::with_cluster_header(&policy(size))
+        let setup = Setup::new(&policy(size))
+            .unbound()
             .admin(String::new())
             .arguments(store.as_deref().as_slice());
         let setup = match size.source {
-            Filter => setup.edit(NO_PUSHES.0, NO_PUSHES.1),
-            Statistics => setup,
+            Filter => setup,
+            Statistics => setup.statistics(),
         };
         let measured = setup.run(async |stack| {
             let mut followers = Vec::new();

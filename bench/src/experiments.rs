@@ -33,8 +33,7 @@ const SIZES: [u64; 2] = [100_000, 1_000_000];
 /// Runs all measurements.
 pub(crate) async fn measure(effort: Effort, import: Option<u64>) -> Result<()> {
     let (mut table, mut peaks, mut times) = (Table::default(), Vec::new(), Vec::new());
-    let setup = Setup::with_cluster_header(&format!("{}{EXPERIMENT}", failback::POLICY))
-        .admin(String::new());
+    let setup = Setup::new(&format!("{}{EXPERIMENT}", failback::POLICY)).admin(String::new());
     for size in SIZES {
         let measured = async |stack: &mut Stack| {
             units::store(stack, size).await?;

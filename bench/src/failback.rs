@@ -11,7 +11,7 @@ use ombre_tests::client::Ask;
 use ombre_tests::load::{Load, Shot};
 use ombre_tests::poll::{SOON, eventually};
 use ombre_tests::release::command;
-use ombre_tests::stack::{NO_PUSHES, Setup, Stack};
+use ombre_tests::stack::{Setup, Stack};
 use ombre_tests::upstream::{Faults, Upstream};
 use reqwest::Response;
 use serde_json::{Value, json};
@@ -117,13 +117,13 @@ pub(crate) async fn measure(way: Way, rounds: u64, table: &mut Table) -> Result<
 
 /// Runs these rounds one after the other, with their own controller, Envoy and upstreams.
 async fn run(way: Way, rounds: impl Iterator<Item = u64>) -> Result<Vec<Times>> {
-    let setup = Setup::with_cluster_header(&format!(
+    let setup = Setup::new(&format!(
         "{POLICY}      evidence: {{ source: statistics }}\n"
     ));
     let setup = match way {
-        Way::Filter => Setup::with_cluster_header(POLICY).admin(String::new()),
-        Way::Admin => setup.edit(NO_PUSHES.0, NO_PUSHES.1),
-        Way::Pushed => setup.admin(String::new()),
+        Way::Filter => Setup::new(POLICY).admin(String::new()),
+        Way::Admin => setup,
+        Way::Pushed => setup.statistics().admin(String::new()),
     };
     let rounds = async |stack: &mut Stack| {
         let load = traffic(stack)?;

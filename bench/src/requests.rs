@@ -281,18 +281,13 @@ fn compared<'m>(measured: &'m [Measured<'_>]) -> Vec<(&'m str, &'m str)> {
     let all = measured.iter().map(|row| row.case);
     let builds = all.filter(|case| case.name.starts_with(cases::BUILD));
     let builds = builds.map(|build| {
-        let own = match (&build.kind, build.frame.has_specifier()) {
-            (
-                Kind::Module {
-                    policy: Policy::Idle,
-                    ..
-                },
-                _,
-            ) => targets::MODULE_IDLE,
-            (Kind::Ombre(Policy::Idle, _), _) => targets::IDLE,
-            (Kind::Module { .. }, true) => targets::MODULE_RELEASING,
-            (Kind::Module { .. }, false) => cases::MODULE,
-            (_, true) => targets::RELEASING,
+        let is_module = matches!(build.kind, Kind::Module { .. });
+        let own = match (build.policy(), is_module) {
+            (Some(Policy::Idle), true) => targets::MODULE_IDLE,
+            (Some(Policy::Idle), false) => targets::IDLE,
+            (Some(Policy::Releasing), true) => targets::MODULE_RELEASING,
+            (Some(Policy::Releasing), false) => targets::RELEASING,
+            (_, true) => cases::MODULE,
             (_, false) => cases::DEMO,
         };
         (own, build.name.as_str())

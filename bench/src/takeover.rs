@@ -55,7 +55,7 @@ pub(crate) async fn measure(pushed: u64) -> Result<()> {
     let (mut table, mut rows) = (Table::default(), Vec::new());
     for routes in SIZES {
         for filter in FilterKind::ALL {
-            let setup = Setup::with_cluster_header(&policy(routes, 0)).filter(filter);
+            let setup = Setup::new(&policy(routes, 0)).filter(filter);
             let run =
                 setup.run(async |stack| pushes(stack, filter, routes, pushed, &mut table).await);
             rows.push(run.await?);

@@ -13,7 +13,7 @@ use ombre_plan::outcomes::{
 };
 use ombre_tests::controller::Controller;
 use ombre_tests::simulated::SimulatedEnvoy;
-use ombre_tests::stack::{NO_PUSHES, Setup, Stack};
+use ombre_tests::stack::{Setup, Stack};
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
@@ -67,8 +67,7 @@ pub(crate) async fn measure(time: Duration) -> Result<()> {
     let mut text = "| evidence | mean tick, ms | longest tick, ms | all CPU for one tick, ms | phase |\n| --- | --- | --- | --- | --- |\n".to_owned();
     let mut all = Vec::new();
     for world in [Maps, Equal, LostFields, OtherContent, Slower, NotFound] {
-        let setup = Setup::with_cluster_header(POLICY).admin(String::new());
-        let setup = setup.edit(NO_PUSHES.0, NO_PUSHES.1);
+        let setup = Setup::new(POLICY).admin(String::new());
         let measured = setup.run(async |stack| measure_one(stack, world, time).await);
         let ([mean, longest, cpu], phase) = measured.await?;
         writeln!(

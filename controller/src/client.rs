@@ -39,7 +39,7 @@ const CONNECT_LIMIT: Duration = Duration::from_secs(3);
 pub(crate) struct Refused {
     /// The HTTP status.
     pub status: u16,
-    /// The kind of the error. `None` from release 2144a06.
+    /// The kind of the error. `None` if another server has answered, such as a proxy.
     pub code: Option<ErrorCode>,
     /// Why, and what to do.
     pub detail: String,
@@ -123,7 +123,7 @@ impl ControllerClient {
         typed(self.get(&service_path(service, "")?))
     }
 
-    /// The endpoints of a service. No command depends on them, and earlier controllers have none.
+    /// The endpoints of a service. No command depends on them.
     pub(crate) fn endpoints(&self, service: &str) -> EndpointTable {
         typed(service_path(service, "/endpoints").and_then(|path| self.get(&path)))
             .unwrap_or_default()

@@ -8,6 +8,7 @@ mod counts;
 mod elsewhere;
 mod entry;
 mod envoy_id;
+mod filter_release;
 pub(crate) mod grpc_access;
 pub(crate) mod last_known;
 pub(crate) mod long_poll;
@@ -45,6 +46,7 @@ use elsewhere::Elsewhere;
 pub(crate) use entry::{EntryReport, FilterCheck};
 pub(crate) use envoy_id::EnvoyId;
 use envoy_id::{LONGEST_NAME, text};
+pub(crate) use filter_release::{FilterRelease, OLDEST_FILTER};
 use long_poll::Poll;
 pub(crate) use ombre_api::views::Presence;
 pub(crate) use pending_poll::PendingPoll;
@@ -86,6 +88,9 @@ pub(crate) struct Envoy {
     /// Its filter: `wasm` or `module`. `null` until it has connected.
     #[schema(value_type = Option<String>)]
     pub filter: Option<FilterKind>,
+    /// The release of its filter, such as `0.8.0`, or `earlier` for one before 0.7.0. `null` over xDS.
+    #[schema(value_type = Option<String>)]
+    pub release: Option<FilterRelease>,
     /// The number of its workers that have a plan.
     pub workers: Option<u32>,
     /// The documents that its filter has received.
@@ -123,16 +128,9 @@ pub(crate) struct Envoy {
     /// The format that its filter says in polls.
     #[serde(skip)]
     format: Option<u8>,
-    /// The number of the newest poll that it has sent. Filters of earlier releases have none.
+    /// The number of the newest poll that it has sent.
     #[serde(skip)]
     sequence: Option<u64>,
-    /// Whether its filter would ignore `behind` and `assign_colors`.
-    #[serde(skip)]
-    predates_chains: bool,
-    /// Whether it would ignore `member`, `migrate`, `deprecated` and `retired`.
-    #[serde(skip)]
-    predates_members: bool,
-    predates_route_apis: bool,
     /// The services that its principal may have, unless it may have all.
     #[serde(skip)]
     scope: Option<ServicePatterns>,
@@ -318,9 +316,7 @@ impl Envoy {
             switches: None,
             filter: None,
             sequence: None,
-            predates_chains: false,
-            predates_members: false,
-            predates_route_apis: false,
+            release: None,
             predecessor: None,
             scope: None,
             rejected: None,

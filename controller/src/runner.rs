@@ -1,11 +1,10 @@
 //! The runner's side of a [job](ombre_release::jobs): which step comes next, given what the controller has answered.
 //! It starts no process and sends no request, so a simulation can drive it as `ombre release` does.
 //!
-//! Each step is a command that every controller since 0.3.0 has. The controller says which slot needs the build, so a
+//! Each step is one command. The controller says which slot needs the build, so a
 //! job that runs again resumes.
 
 use ombre_api::builds::{BuildsStatus, SlotUsage};
-use ombre_api::jobs::JobView;
 use ombre_release::builds::{BuildState, HomeState, RollState, Slot};
 use ombre_release::jobs::Stage;
 use ombre_release::machine::BuildRecord;
@@ -112,14 +111,11 @@ impl Runner {
             true => &slots.stable.build,
             false => &status.previous,
         };
-        // In a watch, an undo that names no build may be meant for the candidate. Older controllers cannot take over.
-        let is_unambiguous = |jobs: &Vec<JobView>| {
-            build.is_some()
-                || jobs.iter().any(|job| {
-                    job.stage == Stage::Ramping.name() || job.stage == Stage::Returning.name()
-                })
-        };
-        let may_take_over = status.jobs.as_ref().is_some_and(is_unambiguous);
+        // In a watch, an undo that names no build may be meant for the candidate.
+        let may_take_over = build.is_some()
+            || status.jobs.iter().any(|job| {
+                job.stage == Stage::Ramping.name() || job.stage == Stage::Returning.name()
+            });
         let names_stable = build.is_some() && build == slots.stable.build;
         let build = build.or_else(|| previous.clone());
         let takes_over = is_urgent
@@ -185,22 +181,6 @@ impl Runner {
     /// How far the roll is that decides where its build's users are.
     pub(crate) fn roll(&self, status: &BuildsStatus) -> Option<RollState> {
         Some(status.roll_of(self.build.as_deref())?.state)
-    }
-
-    /// Checks the answer to [`Step::Reserve`]. A controller before 0.5.0 lets a release go on beside an undo to the stable build.
-    pub(crate) fn check_reserved(&self, status: &BuildsStatus) -> Result<(), UndoError> {
-        let slots = &status.view.slots;
-        if self.goal == Goal::Undo
-            && !status.is_rolling()
-            && slots.usage == SlotUsage::Candidate
-            && slots.spare.build != self.build
-        {
-            return Err(UndoError::Releasing(
-                slots.spare.clone(),
-                slots.service.clone(),
-            ));
-        }
-        Ok(())
     }
 
     /// Goes on after a step has succeeded. `status` is the controller's last answer.

@@ -1,5 +1,5 @@
-//! The plugin configuration of each role: JSON, or for a worker over xDS its documents. Unknown fields
-//! are errors, because a misspelt one would otherwise be ignored.
+//! The plugin configuration: JSON, or over xDS the documents. Unknown fields are
+//! errors, because a misspelt one would otherwise be ignored.
 
 use std::{env, fmt};
 
@@ -9,30 +9,34 @@ use ombre_plan::routing::SHORTEST_SECRET;
 use ombre_plan::switches::Switches;
 use serde::{Deserialize, Serialize};
 
+use crate::entry::Form;
+
 /// A worker's configuration: where its documents come from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum WorkerConfig<'a> {
-    /// From the poller. The configuration is `{}` or absent.
+    /// From the poller.
     Poller,
     /// The configuration is the documents. Over xDS every change of them is a new configuration.
     Documents(&'a [u8]),
 }
 
+/// The end of the error about a configuration that is no filter entry.
+pub const CONVERSION: &str =
+    "If routes use `cluster_header` or twins, first run `ombre init --convert` of ombre 0.7.0";
+
 /// The first bytes of the documents. No JSON begins with them.
 pub const DOCUMENTS: &[u8] = b"OMB";
 
-/// The poller's configuration: `{"cluster": "ombre_controller"}`, and `token` for a controller that asks for one.
-#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
-#[serde(deny_unknown_fields)]
+/// Where a poller finds the controller.
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PollerConfig {
     /// The controller's Envoy cluster.
     pub cluster: String,
     /// Proves that this is an Envoy, to a controller on another machine that asks for no certificate.
-    #[serde(default)]
     pub token: Option<Token>,
 }
 
-/// The configuration of a filter entry that needs no other part: `{"cluster": "ombre_controller", "secret": ".."}`.
+/// The configuration of a filter entry: `{"cluster": "ombre_controller", "secret": ".."}`.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct EntryConfig {
@@ -40,9 +44,9 @@ pub struct EntryConfig {
     pub cluster: String,
     /// As [`PollerConfig::token`].
     pub token: Option<Token>,
-    /// The first part of the value that twin routes match. Without it routes use `cluster_header`.
-    pub secret: Option<Token>,
-    /// Whether a cluster specifier matches that value, instead of twin routes.
+    /// The first part of the value that Envoy matches.
+    pub secret: Token,
+    /// Whether that value is for the specifiers of an Envoy's own configuration, instead of a mesh's routes.
     #[serde(default)]
     pub(crate) specifier: bool,
     /// The clusters that routes lead to without the filter. Without the list, a crashed worker may reach any cluster.
@@ -66,7 +70,7 @@ impl Token {
         (!token.is_empty()).then_some(Self(token))
     }
 
-    /// Checks the secret of twin routes.
+    /// Checks the secret of `x-ombre-route`.
     ///
     /// # Errors
     /// When it could be guessed, or is not valid in the value of the header.
@@ -77,17 +81,12 @@ impl Token {
     }
 }
 
-/// The secret of twin routes cannot be used.
+/// The secret of `x-ombre-route` cannot be used.
 #[derive(Debug, thiserror::Error)]
 #[error(
     "`secret` needs {SHORTEST_SECRET} or more visible ASCII characters, and no `/`: use the output of `openssl rand -hex 16`"
 )]
 pub struct WeakSecret;
-
-/// A cluster specifier without a secret would follow any client.
-#[derive(Debug, thiserror::Error)]
-#[error("`specifier` needs `secret`: add the one that the cluster specifiers match")]
-pub struct NoSecret;
 
 impl fmt::Debug for Token {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -99,76 +98,42 @@ impl fmt::Debug for Token {
 /// update and keeps the configuration before it.
 #[derive(Debug, thiserror::Error)]
 pub enum ConfigError {
-    /// It is not the JSON of a worker.
+    /// It is not the JSON of a filter entry.
     #[error(
-        "plugin configuration: {0}; write {{\"cluster\": \"<the controller's Envoy cluster>\", \"secret\": \"<that of the twin routes>\"}}, or beside a bootstrap poller leave `configuration` out"
+        "plugin configuration: {0}; write {{\"cluster\": \"<the controller's Envoy cluster>\", \"secret\": \"<that of the cluster specifiers>\", \"specifier\": true}}. {CONVERSION}"
     )]
-    Worker(#[source] serde_json::Error),
-    /// It has `specifier` without a secret.
-    #[error("plugin configuration: {0}")]
-    NoSecret(#[from] NoSecret),
+    Entry(#[source] serde_json::Error),
     /// Its secret cannot be used.
     #[error("plugin configuration: {0}")]
     Secret(#[from] WeakSecret),
-    /// It is not the JSON of the poller.
-    #[error(
-        "plugin configuration of root_id `poller`: {0}; write {{\"cluster\": \"<the controller's Envoy cluster>\"}}"
-    )]
-    Poller(#[source] serde_json::Error),
     /// It consists of documents, and they cannot be applied.
-    #[error(
-        "plugin configuration of root_id `worker`: {0}; use the controller and the filter of one release"
-    )]
+    #[error("plugin configuration: {0}; use the controller and the filter of one release")]
     Documents(#[from] ApplyError),
     /// The poller of this Envoy has another release, and writes documents that this worker cannot read.
     #[error(
-        "root_id `worker`: {0}; the poller of this Envoy still runs the `ombre.wasm` of another release: restart Envoy, so that it loads one file for both"
+        "{0}; the poller of this Envoy still runs the `ombre.wasm` of another release: restart Envoy, so that all its listeners load one file"
     )]
     Poll(#[source] DocumentError),
-}
-
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct NoFields {}
-
-impl<'a> WorkerConfig<'a> {
-    /// Reads a worker's configuration. It does not check the documents: applying them does.
-    ///
-    /// # Errors
-    /// When it is neither empty, nor an object without fields, nor documents.
-    pub fn parse(bytes: &'a [u8]) -> Result<Self, ConfigError> {
-        if bytes.starts_with(DOCUMENTS) {
-            return Ok(Self::Documents(bytes));
-        }
-        if !bytes.is_empty() {
-            let NoFields {} = serde_json::from_slice(bytes).map_err(ConfigError::Worker)?;
-        }
-        Ok(Self::Poller)
-    }
-}
-
-impl PollerConfig {
-    /// Reads the poller's configuration.
-    ///
-    /// # Errors
-    /// When it is not an object with `cluster`, and has more than `token` beside it.
-    pub fn parse(bytes: &[u8]) -> Result<Self, ConfigError> {
-        let mut config: Self = serde_json::from_slice(bytes).map_err(ConfigError::Poller)?;
-        config.token = config.token.or_else(Token::of_environment);
-        Ok(config)
-    }
 }
 
 impl EntryConfig {
     /// Reads the configuration of a filter entry.
     ///
     /// # Errors
-    /// When it has no `cluster`, an unknown field or a weak secret.
+    /// When it lacks `cluster` or `secret`, or has an unknown field or a weak secret.
     pub fn parse(bytes: &[u8]) -> Result<Self, ConfigError> {
-        let mut config: Self = serde_json::from_slice(bytes).map_err(ConfigError::Worker)?;
-        config.secret.iter().try_for_each(Token::check_secret)?;
+        let mut config: Self = serde_json::from_slice(bytes).map_err(ConfigError::Entry)?;
+        config.secret.check_secret()?;
         config.token = config.token.or_else(Token::of_environment);
         Ok(config)
+    }
+
+    /// How its listener follows the filter.
+    pub fn form(&self) -> Form {
+        match self.specifier {
+            true => Form::Specifier(self.secret.clone()),
+            false => Form::Match(self.secret.clone()),
+        }
     }
 }
 
@@ -196,44 +161,28 @@ mod tests {
     use super::*;
 
     #[test]
-    fn worker_configuration_has_no_fields() {
-        for (name, text, is_valid) in [
-            ("absent", "", true),
-            ("empty", "{}", true),
-            ("unknown field", r#"{"cluster": "c"}"#, false),
-            ("not json", "{", false),
-        ] {
-            let parsed = WorkerConfig::parse(text.as_bytes());
-            assert_eq!(parsed.is_ok(), is_valid, "{name}");
-        }
-    }
-
-    #[test]
-    fn worker_configuration_may_be_documents() {
-        let joined = ombre_plan::document::join(b"policy", b"decisions");
-        let parsed = WorkerConfig::parse(&joined).expect("recognised by the first bytes");
-        assert_eq!(parsed, WorkerConfig::Documents(&joined));
-    }
-
-    #[test]
-    fn poller_configuration_is_a_cluster_and_a_token() {
-        let parsed = PollerConfig::parse(br#"{"cluster": "c"}"#).expect("valid");
-        assert_eq!((parsed.cluster.as_str(), parsed.token), ("c", None));
-        let parsed = PollerConfig::parse(br#"{"cluster": "c", "token": "t0p"}"#).expect("valid");
+    fn entry_has_a_cluster_a_secret_and_a_token() {
+        let text = br#"{"cluster": "c", "secret": "0123456789abcdef", "token": "t0p"}"#;
+        let parsed = EntryConfig::parse(text).expect("valid");
         assert_eq!(parsed.token, Some(Token("t0p".to_owned())));
         assert!(!format!("{parsed:?}").contains("t0p"));
         for (name, text, message) in [
-            ("absent", "", "EOF"),
+            (
+                "worker of a bootstrap poller",
+                "",
+                "--convert` of ombre 0.7.0",
+            ),
             ("no cluster", "{}", "missing field `cluster`"),
+            ("no secret", r#"{"cluster": "c"}"#, "missing field `secret`"),
             ("misspelt", r#"{"clutser": "c"}"#, "unknown field `clutser`"),
             ("number", r#"{"cluster": 1}"#, "invalid type"),
             (
-                "token is a number",
-                r#"{"cluster": "c", "token": 1}"#,
-                "invalid type",
+                "short secret",
+                r#"{"cluster": "c", "secret": "s"}"#,
+                "16 or more",
             ),
         ] {
-            let error = PollerConfig::parse(text.as_bytes()).expect_err(name);
+            let error = EntryConfig::parse(text.as_bytes()).expect_err(name);
             assert!(error.to_string().contains(message), "{name}: {error}");
         }
     }

@@ -79,7 +79,6 @@ impl<H: EnvoyHost> Candidate<H> {
         };
         let entry = EntryVms {
             vms: VmCount::default(),
-            is_by_match: self.config.secret.is_some(),
             originals: originals
                 .filter(is_header)
                 .unwrap_or_else(|| "*".to_owned()),

@@ -1,5 +1,5 @@
 //! What a filter entry does for a request where the listener has no lines of ombre's: it removes forged headers, names
-//! the twin route, and adds the response's headers.
+//! the cluster, and adds the response's headers.
 
 mod deprecation;
 
@@ -9,19 +9,17 @@ use ombre_plan::headers::HeaderMap;
 use ombre_plan::page;
 use ombre_plan::routing::Routing;
 
-use crate::config::{NoSecret, Token};
+use crate::config::Token;
 use crate::host::{HttpResponse, HttpStream};
 use crate::request_table::RequestTable;
 
 /// How a listener and its filter share the work.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Form {
-    /// The listener removes forged headers, and copies request headers to the response.
+    /// The listener, which comes over xDS, removes forged headers, and copies request headers to the response.
     #[default]
     Listener,
-    /// The filter does both. The listener sets the default of `x-ombre-cluster`.
-    ClusterHeader,
-    /// The filter does both, and twin routes match a header with this secret.
+    /// The filter does both, and a mesh's routes match a header with this secret.
     Match(Token),
     /// The filter does both, and cluster specifiers match a header with this secret.
     Specifier(Token),
@@ -40,23 +38,10 @@ pub struct PendingResponses {
 }
 
 impl Form {
-    /// The form that these settings of a filter give; `None` without a secret.
-    ///
-    /// # Errors
-    /// When a specifier has no secret.
-    pub fn with_secret(secret: Option<Token>, specifier: bool) -> Result<Option<Self>, NoSecret> {
-        if specifier {
-            return secret
-                .map(|secret| Some(Self::Specifier(secret)))
-                .ok_or(NoSecret);
-        }
-        Ok(secret.map(Self::Match))
-    }
-
     /// How routes follow a decision.
     pub const fn routing(&self) -> Routing {
         match self {
-            Self::Listener | Self::ClusterHeader => Routing::ClusterHeader,
+            Self::Listener => Routing::ClusterHeader,
             Self::Match(_) | Self::Specifier(_) => Routing::Match,
         }
     }
@@ -69,7 +54,6 @@ impl Form {
         let mut is_changed = false;
         for (name, value) in sent.iter() {
             match name {
-                b"x-ombre-cluster" if *self == Self::ClusterHeader => continue,
                 // Many servers read a `_` as a `-`.
                 [
                     b'x',

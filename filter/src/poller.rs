@@ -303,19 +303,12 @@ impl<H: Timer + HttpCalls + Counters + Entropy, W: Workers<H>> Poller<H, W> {
             ("x-ombre-applied", &applied),
             ("x-ombre-switches", &self.switches),
             ("x-ombre-rejected", &rejected),
-            ("x-ombre-audiences", "1"),
-            ("x-ombre-bindings", "1"),
-            ("x-ombre-chains", "1"),
-            ("x-ombre-members", "1"),
-            ("x-ombre-route-apis", "1"),
+            ("x-ombre-release", env!("CARGO_PKG_VERSION")),
+            ("x-ombre-routing", "match"),
             ("x-ombre-slots", &self.slots),
         ];
         for (name, value) in [
             ("authorization", self.authorization.as_deref()),
-            (
-                "x-ombre-routing",
-                self.workers.is_by_match().then_some("match"),
-            ),
             ("x-ombre-crashed", crashed.as_deref()),
             ("x-ombre-predecessor", predecessor.as_deref()),
         ] {

@@ -6,19 +6,18 @@ use proxy_wasm::hostcalls;
 use proxy_wasm::traits::{Context, RootContext};
 use proxy_wasm::types::{BufferType, MapType};
 
-use crate::config::{ConfigError, EntryConfig, PollerConfig, Token, WorkerConfig, switches};
+use crate::config::{ConfigError, DOCUMENTS, EntryConfig, Token, WorkerConfig, switches};
 use crate::election::Candidate;
 use crate::entry::Form;
 use crate::host::wasm::WasmHost;
 use crate::host::{Entropy, Timer};
 use crate::outcomes::{self, SharedOutcomes, Uplink};
-use crate::poller::{Poller, Workers};
+use crate::poller::Workers;
 use crate::shared_workers::WorkerSet;
 use crate::stream::Flow;
 use crate::vm::{HeldRequest, Vm, with_vm};
 use crate::worker::FIRST_TICK;
 
-const POLLER: &[u8] = b"poller";
 /// The controller's cluster in the bootstrap of an Envoy that it serves over xDS.
 const XDS_CLUSTER: &str = "ombre_xds";
 
@@ -30,11 +29,10 @@ pub(crate) struct Root {
 
 enum Role {
     Unconfigured,
-    /// Decides requests by the documents of a bootstrap poller, or of its configuration.
+    /// Decides requests by the documents of its configuration.
     Worker,
     /// Decides requests, and polls when it is elected.
     Entry(Box<Candidate<WasmHost>>),
-    Poller(Box<Poller<WasmHost, WorkerSet>>),
 }
 
 impl Root {
@@ -56,7 +54,7 @@ impl Root {
         let polling = match &self.role {
             Role::Entry(candidate) => Some(candidate.period()),
             Role::Worker => None,
-            Role::Poller(_) | Role::Unconfigured => return,
+            Role::Unconfigured => return,
         };
         if let Some(period) = counting.into_iter().chain(polling).min() {
             WasmHost.tick_every(period);
@@ -95,25 +93,14 @@ impl Role {
         let configuration = hostcalls::get_buffer(BufferType::PluginConfiguration, 0, usize::MAX);
         let configuration = configuration.ok().flatten().unwrap_or_default();
         let node = String::from_utf8_lossy(&property(&["xds", "node", "id"])).into_owned();
-        if property(&["plugin_root_id"]) == POLLER {
-            let config = PollerConfig::parse(&configuration)?;
-            with_vm(|vm| vm.has_poller = true);
-            connect(&config.cluster, config.token.clone(), &node);
-            let workers = WorkerSet::new(&WasmHost);
-            let poller = Poller::new(WasmHost, workers, config, &node, &switches());
-            return Ok(Self::Poller(Box::new(poller.with_last_known())));
-        }
         let add = |form, config| with_vm(|vm| vm.add_root(root, form, config)).unwrap_or(Ok(()));
-        if let Ok(config) = WorkerConfig::parse(&configuration) {
-            add(Form::Listener, config)?;
-            if config != WorkerConfig::Poller {
-                connect(XDS_CLUSTER, None, &node);
-            }
+        if configuration.starts_with(DOCUMENTS) {
+            add(Form::Listener, WorkerConfig::Documents(&configuration))?;
+            connect(XDS_CLUSTER, None, &node);
             return Ok(Self::Worker);
         }
         let config = EntryConfig::parse(&configuration)?;
-        let form = Form::with_secret(config.secret.clone(), config.specifier)?;
-        add(form.unwrap_or(Form::ClusterHeader), WorkerConfig::Poller)?;
+        add(config.form(), WorkerConfig::Poller)?;
         if config.backend_header {
             with_vm(|vm| vm.use_backend_header(root));
         }
@@ -155,7 +142,6 @@ impl Context for Root {
         with_vm(|vm| vm.outcomes.on_response(&WasmHost, token, &status));
         with_vm(|vm| vm.outcomes.on_probed(&WasmHost, token, &status, &body));
         match &mut self.role {
-            Role::Poller(poller) => poller.on_response(token, &status, body),
             Role::Entry(candidate) => {
                 candidate.on_response(token, &status, body);
                 self.set_timer();
@@ -193,9 +179,6 @@ impl RootContext for Root {
     }
 
     fn on_tick(&mut self) {
-        if let Role::Poller(poller) = &mut self.role {
-            return poller.on_tick();
-        }
         if with_vm(|vm| vm.on_tick(self.id)) == Some(false) {
             return self.stop();
         }

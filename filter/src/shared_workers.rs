@@ -21,7 +21,7 @@ pub(crate) const INSTANCE: &str = "ombre/instance";
 #[derive(Clone, Debug, Default)]
 pub struct WorkerSet {
     workers: Vec<LiveWorker>,
-    /// `None` beside a bootstrap poller.
+    /// Without them, only the registry counts the workers.
     entry: Option<EntryVms>,
 }
 
@@ -29,7 +29,6 @@ pub struct WorkerSet {
 #[derive(Clone, Debug)]
 pub(crate) struct EntryVms {
     pub(crate) vms: VmCount,
-    pub(crate) is_by_match: bool,
     /// Where the requests of a crashed worker go: clusters with a space between them, or `*` for any.
     pub(crate) originals: String,
 }
@@ -125,10 +124,6 @@ impl<H: SharedMemory + Queues + Clock> Workers<H> for WorkerSet {
     ) {
         shared_documents::write(host, kind, revision, &sealed);
         self.wake(host);
-    }
-
-    fn is_by_match(&self) -> bool {
-        self.entry.as_ref().is_some_and(|entry| entry.is_by_match)
     }
 
     fn crashed(&self) -> Option<String> {

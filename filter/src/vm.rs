@@ -19,7 +19,6 @@ use crate::worker::Worker;
 
 thread_local! {
     static VM: RefCell<Vm> = RefCell::new(Vm {
-        has_poller: false,
         outcomes: outcomes(),
         roots: Vec::new(),
         backend_roots: Vec::new(),
@@ -36,8 +35,6 @@ thread_local! {
 
 /// The state of this VM.
 pub(crate) struct Vm {
-    /// Whether it runs the bootstrap poller. If so it is on the main thread, and serves no requests.
-    pub(crate) has_poller: bool,
     pub(crate) outcomes: SharedOutcomes,
     /// The roots that decide requests, oldest first.
     roots: Vec<(u32, Form)>,
@@ -127,7 +124,7 @@ impl Vm {
         let Some(worker) = self.worker.as_mut().filter(|_| is_newest) else {
             return false;
         };
-        worker.on_tick(root, self.has_poller);
+        worker.on_tick(root);
         if let Some(heartbeat) = &mut self.heartbeat {
             heartbeat.beat(&WasmHost);
         }
@@ -154,10 +151,7 @@ impl Vm {
 
     /// The time between two reports; `None` when this VM counts nothing.
     pub(crate) fn report_period(&self) -> Option<Duration> {
-        self.worker
-            .as_ref()?
-            .report_period()
-            .filter(|_| !self.has_poller)
+        self.worker.as_ref()?.report_period()
     }
 
     /// Whether requests wait for the first policy.

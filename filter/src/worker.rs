@@ -107,13 +107,12 @@ impl<H: EnvoyHost> Worker<H> {
     }
 
     /// Applies documents whose wake-up was lost, and publishes a heartbeat. `root` is the context that
-    /// ticks. `has_poller`: this VM also runs the poller, so it is on Envoy's main thread and serves no
-    /// requests.
-    pub fn on_tick(&mut self, root: u32, has_poller: bool) {
-        if has_poller || self.source == DocumentSource::Configuration {
+    /// ticks.
+    pub fn on_tick(&mut self, root: u32) {
+        if self.source == DocumentSource::Configuration {
             self.documents.end_freezes();
             self.documents.follow_lapse();
-            let is_frozen = self.documents.has_freezes() && !has_poller;
+            let is_frozen = self.documents.has_freezes();
             self.host
                 .tick_every(if is_frozen { TICK } else { Duration::ZERO });
             return self.unregister();

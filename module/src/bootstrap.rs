@@ -282,8 +282,4 @@ impl<H: BootstrapHost> Workers<H> for WorkerThreads {
             rejected: self.plan.rejected(),
         }
     }
-
-    fn is_by_match(&self) -> bool {
-        ModuleFilter::is_any_matched()
-    }
 }

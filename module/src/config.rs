@@ -3,7 +3,7 @@
 
 use std::io;
 
-use ombre_filter::config::{DOCUMENTS, NoSecret, Token, WeakSecret};
+use ombre_filter::config::{CONVERSION, DOCUMENTS, Token, WeakSecret};
 use ombre_plan::active::ApplyError;
 use serde::Deserialize;
 
@@ -27,22 +27,18 @@ pub(crate) struct BootstrapConfig {
 /// `filter_config` of the filter.
 #[derive(Clone, Debug)]
 pub(crate) enum FilterConfig<'a> {
-    /// The documents come from the poller.
-    Polled(FilterOptions),
+    /// The documents come from the poller, and cluster specifiers match this secret.
+    Polled(Token),
     /// The configuration is the documents, as xDS sends it.
     Documents(&'a [u8]),
 }
 
-#[derive(Clone, Debug, Default, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-pub(crate) struct FilterOptions {
-    /// No route of Envoy matches a header that the filter writes, but for the cluster and the path. A request that
-    /// keeps both then keeps its route.
-    pub(crate) routes_by_cluster_only: bool,
-    /// The first part of the value that twin routes match. With it the listener needs no other lines of ombre's.
-    pub(crate) secret: Option<Token>,
-    /// Whether cluster specifiers match that value, instead of twin routes.
-    pub(crate) specifier: bool,
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct FilterOptions {
+    secret: Token,
+    /// As in the wasm filter. The module supports only `true`.
+    specifier: bool,
 }
 
 /// Why a configuration was rejected. Envoy does not start with it; over xDS it keeps the one before.
@@ -52,12 +48,14 @@ pub(crate) enum ModuleConfigError {
         "`extension_config` of the poller: {0}; write {{\"cluster\": \"<the controller's Envoy cluster>\", \"node\": \"<node.id>\"}}"
     )]
     Bootstrap(#[source] serde_json::Error),
-    #[error("`filter_config`: {0}; leave it out, or write {{\"routes_by_cluster_only\": true}}")]
+    #[error(
+        "`filter_config`: {0}; write {{\"secret\": \"<that of the cluster specifiers>\", \"specifier\": true}}. {CONVERSION}"
+    )]
     Filter(#[source] serde_json::Error),
     #[error("`filter_config`: {0}")]
     Secret(#[from] WeakSecret),
-    #[error("`filter_config`: {0}")]
-    NoSecret(#[from] NoSecret),
+    #[error("`filter_config`: write `\"specifier\": true`. {CONVERSION}")]
+    NoSpecifier,
     #[error("`filter_config`: {0}; use the controller and the module of one release")]
     Documents(#[from] ApplyError),
     #[error("the thread that ends freezes cannot start: {0}; allow Envoy one more thread")]
@@ -73,15 +71,15 @@ impl BootstrapConfig {
 impl<'a> FilterConfig<'a> {
     /// It does not check the documents: applying them does.
     pub(crate) fn parse(bytes: &'a [u8]) -> Result<Self, ModuleConfigError> {
-        match bytes {
-            [] => Ok(Self::Polled(FilterOptions::default())),
-            _ if bytes.starts_with(DOCUMENTS) => Ok(Self::Documents(bytes)),
-            _ => {
-                let options: FilterOptions =
-                    serde_json::from_slice(bytes).map_err(ModuleConfigError::Filter)?;
-                options.secret.iter().try_for_each(Token::check_secret)?;
-                Ok(Self::Polled(options))
-            }
+        if bytes.starts_with(DOCUMENTS) {
+            return Ok(Self::Documents(bytes));
+        }
+        let FilterOptions { secret, specifier } =
+            serde_json::from_slice(bytes).map_err(ModuleConfigError::Filter)?;
+        secret.check_secret()?;
+        match specifier {
+            true => Ok(Self::Polled(secret)),
+            false => Err(ModuleConfigError::NoSpecifier),
         }
     }
 }

@@ -13,7 +13,7 @@ use ombre_plan::document::{Revision, open, split};
 use ombre_plan::headers::HeaderMap;
 use ombre_plan::routing::ROUTE_HEADER;
 
-use crate::config::{FilterConfig, FilterOptions, ModuleConfigError};
+use crate::config::{FilterConfig, ModuleConfigError};
 use crate::host::RequestHost;
 use crate::outcomes;
 use crate::panics::{self, PanicCounter};
@@ -22,8 +22,6 @@ use crate::shared_plan::SharedPlan;
 
 /// The number of filters that decide by the poller's documents.
 static POLLED: AtomicUsize = AtomicUsize::new(0);
-/// The number of filters whose routes follow decisions by match.
-static MATCHED: AtomicUsize = AtomicUsize::new(0);
 
 thread_local! {
     static BUFFERS: RefCell<RequestBuffers> = RefCell::default();
@@ -36,7 +34,6 @@ pub(crate) struct ModuleFilter {
     plan: Arc<SharedPlan>,
     source: PlanSource,
     form: Form,
-    routes_by_cluster_only: bool,
     metrics: FilterMetrics,
     panics: PanicCounter,
 }
@@ -45,14 +42,12 @@ impl ModuleFilter {
     /// Applies the documents of the configuration, if it has any.
     pub(crate) fn new(host: &impl Counters, config: &[u8]) -> Result<Self, ModuleConfigError> {
         let config = FilterConfig::parse(config)?;
-        let (source, options) = match &config {
-            FilterConfig::Polled(options) => (PlanSource::Poller, options.clone()),
-            FilterConfig::Documents(joined) => (
-                PlanSource::of_xds(policy_revision(joined)),
-                FilterOptions::default(),
-            ),
+        let (source, form) = match &config {
+            FilterConfig::Polled(secret) => (PlanSource::Poller, Form::Specifier(secret.clone())),
+            FilterConfig::Documents(joined) => {
+                (PlanSource::of_xds(policy_revision(joined)), Form::Listener)
+            }
         };
-        let form = Form::with_secret(options.secret, options.specifier)?;
         let plan = process::plan(source)?;
         let (metrics, panics) = (FilterMetrics::define(host), PanicCounter::define(host));
         if let FilterConfig::Documents(joined) = config {
@@ -60,12 +55,10 @@ impl ModuleFilter {
         } else {
             POLLED.fetch_add(1, Ordering::Relaxed);
         }
-        MATCHED.fetch_add(form.is_some().into(), Ordering::Relaxed);
         Ok(Self {
             plan,
             source,
-            form: form.unwrap_or_default(),
-            routes_by_cluster_only: options.routes_by_cluster_only,
+            form,
             metrics,
             panics,
         })
@@ -74,11 +67,6 @@ impl ModuleFilter {
     /// Whether any filter decides by the poller's documents.
     pub(crate) fn is_any_polled() -> bool {
         POLLED.load(Ordering::Relaxed) > 0
-    }
-
-    /// Whether the routes of any filter follow decisions by match.
-    pub(crate) fn is_any_matched() -> bool {
-        MATCHED.load(Ordering::Relaxed) > 0
     }
 
     /// Calls the responses that this thread waits for.
@@ -122,16 +110,13 @@ impl ModuleFilter {
             flow
         });
         self.panics.update(host);
-        let has_specifier = matches!(self.form, Form::Specifier(_));
-        let may_have_other_route = match flow {
-            Flow::Continue(Edited::Destination) => true,
-            Flow::Continue(Edited::Headers) => !self.routes_by_cluster_only && !has_specifier,
-            Flow::Continue(Edited::Nothing) | Flow::Answered => false,
-        };
-        match self.form {
-            _ if !may_have_other_route => {}
-            Form::Specifier(_) => host.clear_route_cluster_cache(),
-            _ => host.clear_route_cache(),
+        match (flow, &self.form) {
+            (Flow::Continue(Edited::Nothing) | Flow::Answered, _)
+            | (Flow::Continue(Edited::Headers), Form::Specifier(_)) => {}
+            (Flow::Continue(Edited::Destination), Form::Specifier(_)) => {
+                host.clear_route_cluster_cache();
+            }
+            (Flow::Continue(_), _) => host.clear_route_cache(),
         }
         flow
     }
@@ -142,7 +127,6 @@ impl Drop for ModuleFilter {
         if self.source == PlanSource::Poller {
             POLLED.fetch_sub(1, Ordering::Relaxed);
         }
-        MATCHED.fetch_sub((self.form != Form::Listener).into(), Ordering::Relaxed);
     }
 }
 

@@ -15,7 +15,7 @@ use proptest::prelude::*;
 
 use crate::process::{self, PlanSource};
 use fake_envoy::{Extension, Filter, Headers, envoy, value};
-use script::{BY_CLUSTER, POLLER, decisions, policy};
+use script::{POLLER, SPECIFIED, decisions, policy};
 
 const NEVER: FreezeEnd = FreezeEnd::At(u64::MAX);
 
@@ -33,6 +33,11 @@ fn poller_with_policy() -> Extension {
     poller
 }
 
+/// A configuration as xDS sends it.
+fn served_documents() -> Vec<u8> {
+    join(&policy(21), &frozen(22, 21, FreezeEnd::At(0)))
+}
+
 /// Decisions that refuse writes to v2.
 fn frozen(revision: u64, policy: u64, end: FreezeEnd) -> Vec<u8> {
     let frozen = vec![Freeze {
@@ -47,13 +52,9 @@ fn frozen(revision: u64, policy: u64, end: FreezeEnd) -> Vec<u8> {
     decisions(revision, policy, &DecisionTable { services }.encode())
 }
 
-/// The cluster of a write, or the status of its refusal.
+/// The cluster of a write, which is `one` without a decision, or the status of its refusal.
 fn write(filter: &Filter, path: &str, more: &[[&str; 2]]) -> String {
-    let usual = [
-        [":method", "POST"],
-        [":path", path],
-        ["x-ombre-cluster", "one"],
-    ];
+    let usual = [[":method", "POST"], [":path", path]];
     filter.request(
         usual
             .iter()
@@ -63,7 +64,12 @@ fn write(filter: &Filter, path: &str, more: &[[&str; 2]]) -> String {
     );
     envoy(|it| match it.reply {
         Some(status) => status.to_string(),
-        None => value(&it.headers, "x-ombre-cluster"),
+        None => {
+            let chosen =
+                value(&it.headers, "x-ombre-cluster") + &value(&it.headers, "x-ombre-route");
+            let cluster = chosen.rsplit('/').next().filter(|it| !it.is_empty());
+            cluster.unwrap_or("one").to_owned()
+        }
     })
 }
 
@@ -91,24 +97,31 @@ fn eventually(what: &str, mut holds: impl FnMut() -> bool) {
 #[test]
 fn route_is_selected_again_only_when_it_may_differ() {
     let (_turn, _poller) = (start(), poller_with_policy());
-    for (name, config, path, outcome, is_cleared) in [
-        ("same cluster", BY_CLUSTER, "/v1/api", "one", false),
-        ("routes may match the decision", b"", "/v1/api", "one", true),
-        ("other cluster", BY_CLUSTER, "/v2/api", "two", true),
-        ("other path", BY_CLUSTER, "/old/7", "one", true),
-        ("no route", b"", "/elsewhere", "one", false),
-        ("refused", b"", "/v9/api", "404", false),
+    let served = served_documents();
+    for (name, config, path, outcome, cleared) in [
+        ("specifier", SPECIFIED, "/v2/api", "two", [false, true]),
+        (
+            "routes over xDS match the decision",
+            &served[..],
+            "/v1/api",
+            "one",
+            [true, false],
+        ),
+        ("other path", &served, "/old/7", "one", [true, false]),
+        ("no route", SPECIFIED, "/elsewhere", "one", [false; 2]),
+        ("refused", SPECIFIED, "/v9/api", "404", [false; 2]),
     ] {
         let filter = Filter::new(config).unwrap();
         assert_eq!(write(&filter, path, &[]), outcome, "{name}");
-        assert_eq!(envoy(|it| it.is_route_cleared), is_cleared, "{name}");
+        let found = envoy(|it| [it.is_route_cleared, it.is_cluster_cleared]);
+        assert_eq!(found, cleared, "{name}");
     }
 }
 
 #[test]
 fn panic_is_counted_and_logged_and_gives_the_default() {
     let (_turn, _poller) = (start(), poller_with_policy());
-    let filter = Filter::new(b"").unwrap();
+    let filter = Filter::new(SPECIFIED).unwrap();
     let deadly = [["cookie", "traffic_color=panic"], ["x-debug-token", "a"]];
     assert_eq!(write(&filter, "/v2/api", &deadly), "one");
     for name in ["x-debug-token", "x-ombre-decision"] {
@@ -122,7 +135,7 @@ fn panic_is_counted_and_logged_and_gives_the_default() {
 #[test]
 fn panic_lets_no_write_through_a_freeze() {
     let (_turn, poller) = (start(), poller_with_policy());
-    let filter = Filter::new(b"").unwrap();
+    let filter = Filter::new(SPECIFIED).unwrap();
     poller.answer("decisions", b"200", &frozen(2, 1, NEVER));
     let deadly = [["cookie", "traffic_color=panic"]];
     assert_eq!(write(&filter, "/v1/api", &deadly), "503");
@@ -131,7 +144,7 @@ fn panic_lets_no_write_through_a_freeze() {
 #[test]
 fn request_with_unreadable_headers_passes() {
     let (_turn, _poller) = (start(), poller_with_policy());
-    let filter = Filter::new(b"").unwrap();
+    let filter = Filter::new(SPECIFIED).unwrap();
     for odd in [(true, 0), (false, usize::MAX)] {
         envoy(|it| (it.refuses, it.missing_headers) = odd);
         assert_eq!(write(&filter, "/v2/api", &[]), "one", "{odd:?}");
@@ -144,11 +157,14 @@ fn wrong_configuration_is_rejected_with_a_reason() {
     let _turn = start();
     assert!(Extension::new(br#"{"cluster": "c"}"#).is_none());
     assert!(Filter::new(br#"{"routes": true}"#).is_none());
+    assert!(Filter::new(br#"{"secret": "0123456789abcdef"}"#).is_none());
     assert!(Filter::new(&join(&policy(1), &frozen(3, 2, NEVER))).is_none());
     let log = envoy(|it| it.log.clone());
     for reason in [
         "missing field `node`",
         "unknown field `routes`",
+        "missing field `specifier`",
+        "--convert` of ombre 0.7.0",
         "not a policy and decisions for it",
     ] {
         assert!(log.contains(reason), "{reason}: {log}");
@@ -158,7 +174,7 @@ fn wrong_configuration_is_rejected_with_a_reason() {
 #[test]
 fn decisions_wait_for_their_policy() {
     let (_turn, poller) = (start(), poller_with_policy());
-    let filter = Filter::new(b"").unwrap();
+    let filter = Filter::new(SPECIFIED).unwrap();
     poller.answer("decisions", b"200", &frozen(3, 2, NEVER));
     assert_eq!(write(&filter, "/v2/api", &[]), "two");
     poller.answer("policy", b"200", &policy(2));
@@ -168,7 +184,7 @@ fn decisions_wait_for_their_policy() {
 #[test]
 fn applied_waits_for_a_worker_in_the_middle_of_a_request() {
     let (_turn, poller) = (start(), poller_with_policy());
-    let _filter = Filter::new(b"").unwrap();
+    let _filter = Filter::new(SPECIFIED).unwrap();
     let reports = |applied| {
         eventually(applied, || {
             poller.tick();
@@ -187,7 +203,7 @@ fn applied_waits_for_a_worker_in_the_middle_of_a_request() {
 #[test]
 fn poller_without_a_filter_reports_no_workers() {
     let _turn = start();
-    drop(Filter::new(b""));
+    drop(Filter::new(SPECIFIED));
     let _poller = poller_with_policy();
     assert_eq!(reported("x-ombre-workers"), "0");
 }
@@ -224,8 +240,8 @@ fn provisional_policies_share_no_plan() {
 
 #[test]
 fn request_allocates_nothing_once_the_buffers_have_grown() {
-    let (_turn, _poller) = (start(), poller_with_policy());
-    let filter = Filter::new(b"").unwrap();
+    let _turn = start();
+    let filter = Filter::new(&served_documents()).unwrap();
     let allocations = || {
         ["/v1/api", "/v2/api", "/old/7", "/elsewhere"].map(|path| {
             let before = allocations::by_module();

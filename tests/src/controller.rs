@@ -6,6 +6,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use ombre_plan::routing::LAST_KNOWN_FILE;
 use serde_json::{Value, json};
 
 use crate::poll::{SOON, eventually};
@@ -241,6 +242,18 @@ impl Controller {
         let at = arguments.iter().position(|argument| argument == name);
         let place = at.and_then(|at| arguments.get_mut(at + 1));
         value.clone_into(place.with_context(|| format!("there is no {name}"))?);
+        Ok(())
+    }
+
+    /// Deletes the file from which an Envoy starts without it.
+    ///
+    /// # Errors
+    /// When that is there and cannot be deleted.
+    pub fn forget_last_known(&self) -> Result<()> {
+        let file = self.local_socket().with_file_name(LAST_KNOWN_FILE);
+        if file.exists() {
+            std::fs::remove_file(file)?;
+        }
         Ok(())
     }
 

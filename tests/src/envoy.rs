@@ -68,21 +68,11 @@ pub enum Example {
     /// What `ombre init` makes of `envoy/plain.yaml` and the policy. Edits apply to that original.
     #[default]
     Adopted,
-    /// `envoy/envoy.yaml`, with `cluster_header` and pushed statistics. `OMBRE_TEST_FORM=header` makes it the default of all tests.
-    Full,
-    /// `envoy/native.yaml`: the demo with the dynamic module.
+    /// `envoy/native.yaml`, which has the dynamic module, with [`SECRET`].
     Native,
     /// `envoy/lifecycle.yaml`: authentication, limits, CORS and errors around the filter.
     Lifecycle,
-    /// `envoy/eight-places.yaml`, to which a second cluster and the admin interface are added, as in the
-    /// configuration of its users.
-    EightPlaces,
-    /// `envoy/twins.yaml` with a `node.id` and [`SECRET`].
-    Entry,
-    /// The same with twins for any service. `OMBRE_TEST_FORM=entry` makes it the default of all tests.
-    EntryForAll,
-    /// `envoy/minimal.yaml` with a `node.id` and [`SECRET`]. A stack binds the service `shop` to its clusters, if the policy
-    /// has no other.
+    /// `envoy/minimal.yaml` with a `node.id` and [`SECRET`].
     Specifier,
 }
 
@@ -119,32 +109,12 @@ pub struct Envoy {
 /// The controller's address in the files that users copy.
 pub const CONTROLLER: &str = "pipe: { path: ombre-run/delivery.sock }";
 
-/// What `envoy/eight-places.yaml` leaves to the Envoy that it is added to. It ends with its clusters.
-const AROUND_EIGHT_PLACES: &str = "
-    - name: demo_v2
-      type: STATIC
-      load_assignment:
-        cluster_name: demo_v2
-        endpoints: [{ lb_endpoints: [{ endpoint: { address: { socket_address: { address: 127.0.0.1, port_value: 9002 } } } }] }]
-admin:
-  address: { socket_address: { address: 127.0.0.1, port_value: 9901 } }
-";
-
 const NODE: &str = "node: { id: envoy-1, cluster: ombre }\n";
 
-/// The secret of cluster specifiers and twin routes.
+/// The secret of cluster specifiers.
 pub const SECRET: &str = "f3a1c97be2d04856a7b1";
 
 impl Example {
-    /// The one for tests that name none.
-    pub fn of_environment() -> Self {
-        match std::env::var("OMBRE_TEST_FORM").as_deref() {
-            Ok("entry") => Self::EntryForAll,
-            Ok("header") => Self::Full,
-            _ => Self::Adopted,
-        }
-    }
-
     /// Its text, with the example values.
     ///
     /// # Errors
@@ -152,45 +122,18 @@ impl Example {
     pub fn template(self) -> Result<String> {
         let (name, around) = match self {
             Self::Adopted => ("envoy/plain.yaml", NODE),
-            Self::Full => ("envoy/envoy.yaml", ""),
             Self::Native => ("envoy/native.yaml", ""),
             Self::Lifecycle => ("envoy/lifecycle.yaml", ""),
-            Self::EightPlaces => ("envoy/eight-places.yaml", AROUND_EIGHT_PLACES),
-            Self::Entry | Self::EntryForAll => ("envoy/twins.yaml", NODE),
             Self::Specifier => ("envoy/minimal.yaml", NODE),
         };
         let path = binaries::workspace().join(name);
         let text = std::fs::read_to_string(&path)
             .with_context(|| format!("`{}` cannot be read", path.display()))?;
         let socket = "pipe:\n                      path: ombre-run/delivery.sock";
-        let mut text = text
+        let text = text
             .replace(socket, CONTROLLER)
             .replace("replace-this-secret", SECRET);
-        if self == Self::EntryForAll {
-            for cluster in [STABLE, CANARY] {
-                let any = format!("safe_regex: {{ regex: '{SECRET}/.*/{cluster}' }}");
-                let route = format!("route:\n                            cluster: {cluster}");
-                text = text.replace(&format!("exact: {SECRET}/shop/{cluster}"), &any);
-                text = text.replace(
-                    &route,
-                    &format!("route: {{ cluster: {cluster}, timeout: 15s }}"),
-                );
-            }
-        }
         Ok(text + around)
-    }
-
-    /// Whether its routes name a cluster specifier.
-    pub const fn has_specifier(self) -> bool {
-        matches!(self, Self::Adopted | Self::Specifier)
-    }
-
-    /// The cluster that takes everything by default.
-    pub const fn stable(self) -> &'static str {
-        match self {
-            Self::EightPlaces => "my_service",
-            _ => STABLE,
-        }
     }
 }
 
@@ -507,10 +450,9 @@ impl Config {
             (port(9002), port(canary.port())),
         ];
         let mut text = match module::default_filter() {
-            FilterKind::Module if template.contains(r#""specifier": true"#) => {
-                module::in_place_of_entry(template)?
+            FilterKind::Module if template.contains("target/ombre.wasm") => {
+                module::in_place_of_wasm(template)?
             }
-            FilterKind::Module if !template.contains(SECRET) => module::in_place_of_wasm(template)?,
             _ => template.replace("target/ombre.wasm", &wasm),
         };
         for (number, (example, _)) in marks.iter().enumerate() {

@@ -7,15 +7,10 @@ use std::process::Command;
 use anyhow::{Result, ensure};
 use ombre_plan::filter_kind::FilterKind;
 
-use crate::{binaries, module};
+use crate::binaries;
 
 /// Adopts a configuration in `dir`, where the controller runs too.
-pub(crate) fn adopt(plain: &str, dir: &Path, options: &[&str]) -> Result<String> {
-    adopt_with(module::default_filter(), plain, dir, options)
-}
-
-/// The same with this filter.
-pub(crate) fn adopt_with(
+pub(crate) fn adopt(
     filter: FilterKind,
     plain: &str,
     dir: &Path,

@@ -6,6 +6,7 @@ use anyhow::{Context, Result};
 use ombre_plan::filter_kind::FilterKind;
 
 use crate::binaries;
+use crate::envoy::Example;
 
 /// The variable that tells Envoy the folder of `libombre.so`.
 pub const SEARCH_PATH: &str = "ENVOY_DYNAMIC_MODULES_SEARCH_PATH";
@@ -22,48 +23,23 @@ pub fn folder() -> PathBuf {
         .map_or_else(|| binaries::workspace().join("target"), PathBuf::from)
 }
 
-/// A configuration with the poller and the filter of `envoy/native.yaml` in place of those in wasm.
-///
-/// # Errors
-/// When that file cannot be read, or lacks one of them.
-pub fn in_place_of_wasm(config: &str) -> Result<String> {
-    let native = std::fs::read_to_string(binaries::workspace().join("envoy/native.yaml"))?;
-    let mut changed = config.to_owned();
-    if let Some(wasm) = item(config, "envoy.bootstrap.wasm") {
-        let module = item(&native, "envoy.bootstrap.dynamic_modules").context("no poller")?;
-        let node = between(config, " id: ", &['\n', ',', ' ']).unwrap_or_default();
-        let options = between(wasm, "value: '{", &['}']).context("no options")?;
-        let module = module
-            .replace("envoy-1", node)
-            .replace(r#""cluster": "ombre_controller""#, options);
-        changed = changed.replace(wasm, &module);
-    }
-    if let Some(wasm) = item(config, "ombre").filter(|item| item.contains("wasm.v3")) {
-        changed = changed.replace(wasm, item(&native, "ombre").context("no filter")?);
-        // As the comment in that file asks.
-        if config.contains("name: x-ombre-decision") {
-            changed = changed.replace(r#"only": true"#, r#"only": false"#);
-        }
-    }
-    Ok(changed)
-}
-
-/// `envoy/minimal.yaml` with the poller and the filter of `envoy/native.yaml` in place of its filter entry.
+/// An example with the poller and the filter of `envoy/native.yaml` in place of its wasm filter.
 ///
 /// # Errors
 /// When that file cannot be read, or one of the two lacks its part.
-pub fn in_place_of_entry(config: &str) -> Result<String> {
-    let native = std::fs::read_to_string(binaries::workspace().join("envoy/native.yaml"))?;
-    let poller = item(&native, "envoy.bootstrap.dynamic_modules").context("no poller")?;
-    let node = between(config, " id: ", &['\n', ',', ' ']).unwrap_or_default();
+pub fn in_place_of_wasm(config: &str) -> Result<String> {
+    let native = Example::Native.template()?;
     let entry = item(config, "ombre").context("no filter entry")?;
-    let options = between(entry, r#""ombre_controller", "#, &['}']).context("no options")?;
     let filter = item(&native, "ombre").context("no filter")?;
-    let filter = filter.replace(r#""routes_by_cluster_only": true"#, options);
-    let (config, poller) = (
-        config.replace(entry, &filter),
-        poller.replace("envoy-1", node),
-    );
+    // The settings of delivery, which precede the secret, belong to the poller.
+    let settings = entry.split_once("value: '{").context("no settings")?.1;
+    let (delivery, _) = settings.split_once(r#", "secret""#).context("no secret")?;
+    let node = between(config, " id: ", &['\n', ',', ' ']).unwrap_or_default();
+    let poller = item(&native, "envoy.bootstrap.dynamic_modules").context("no poller")?;
+    let poller = poller
+        .replace("envoy-1", node)
+        .replace(r#""cluster": "ombre_controller""#, delivery);
+    let config = config.replace(entry, filter);
     Ok(format!("{config}\nbootstrap_extensions:\n  {poller}"))
 }
 

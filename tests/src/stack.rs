@@ -16,19 +16,19 @@ use crate::clock::Clock;
 use crate::controller::{self, Controller};
 use crate::envoy::{self, Config, ControllerAddress, Envoy, Example, Launcher, Listeners};
 use crate::feed::{self, Feed};
-use crate::init;
 use crate::poll::{SOON, eventually};
 use crate::postgres::Postgres;
 use crate::process::Group;
 use crate::settle::settle;
 use crate::several;
 use crate::upstream::Upstream;
+use crate::{init, module};
 
 /// The path by which the harness checks which policy is active.
 pub const PROBE: &str = "/ombre-probe";
 
-/// A piece of the configuration by which Envoy pushes its statistics, and one by which it pushes none.
-pub const NO_PUSHES: (&str, &str) = ("regex: '(cluster", "regex: 'nothing(cluster");
+/// A piece of what `init --statistics` writes, and one by which it pushes none.
+pub const NO_PUSHES: (&str, &str) = ("regex: \"(cluster", "regex: \"nothing(cluster");
 
 /// When this is `postgres`, all controllers have their store in a PostgreSQL.
 const STORE: &str = "OMBRE_TEST_STORE";
@@ -53,7 +53,7 @@ pub struct Stack {
     /// Whether the controller serves xDS.
     has_xds: bool,
     policy: PathBuf,
-    example: Example,
+    matching: Matching,
     /// What stands in the policy after its services.
     sections: String,
     /// The request that shows which policy is active.
@@ -69,18 +69,31 @@ pub struct Stack {
 pub struct Setup {
     policy: String,
     example: Example,
+    matching: Matching,
     feed: Feed,
+    filter: FilterKind,
     timeout: Duration,
     environment: Vec<(String, String)>,
     files: Vec<(String, String)>,
     policies: Vec<(String, String)>,
     headers: Vec<(String, String)>,
     edits: Vec<(String, String)>,
+    init: Vec<String>,
+    output_edits: Vec<(String, String)>,
     admin: Option<String>,
     arguments: Vec<String>,
     clock: Vec<(String, String)>,
     bootstrap: Vec<String>,
     program: Option<PathBuf>,
+}
+
+/// How the service `shop` gets its requests.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Matching {
+    /// It is bound to its clusters, as `ombre init` writes it, if the policy has no other service.
+    Bound,
+    /// As the policy says.
+    AsWritten,
 }
 
 impl Setup {
@@ -89,14 +102,18 @@ impl Setup {
     pub fn new(policy: &str) -> Self {
         Self {
             policy: policy.to_owned(),
-            example: Example::of_environment(),
+            example: Example::default(),
+            matching: Matching::Bound,
             feed: Feed::of_environment(),
+            filter: module::default_filter(),
             timeout: TIMEOUT,
             environment: Vec::new(),
             files: Vec::new(),
             policies: Vec::new(),
             headers: Vec::new(),
             edits: Vec::new(),
+            init: Vec::new(),
+            output_edits: Vec::new(),
             admin: None,
             arguments: Vec::new(),
             clock: Vec::new(),
@@ -112,9 +129,18 @@ impl Setup {
         self
     }
 
-    /// For a test that needs `cluster_header` or pushed statistics.
-    pub fn with_cluster_header(policy: &str) -> Self {
-        Self::new(policy).example(Example::Full)
+    /// The same without a `bind` that the policy lacks, so that its `routes` say which requests a service takes.
+    #[must_use]
+    pub fn unbound(mut self) -> Self {
+        self.matching = Matching::AsWritten;
+        self
+    }
+
+    /// The same with an Envoy that pushes its statistics, as every one over xDS does.
+    #[must_use]
+    pub fn statistics(mut self) -> Self {
+        self.init.push("--statistics".to_owned());
+        self
     }
 
     /// The same with Envoy fed in another way.
@@ -124,14 +150,11 @@ impl Setup {
         self
     }
 
-    /// The same with this filter, in the feed that was set before.
+    /// The same with this filter, for `ombre init` and `ombre bootstrap`.
     #[must_use]
-    pub fn filter(self, filter: FilterKind) -> Self {
-        match (self.feed, filter) {
-            (Feed::File, FilterKind::Wasm) => self,
-            (Feed::File, FilterKind::Module) => self.example(Example::Native),
-            _ => self.bootstrap(&["--filter", filter.name()]),
-        }
+    pub fn filter(mut self, filter: FilterKind) -> Self {
+        self.filter = filter;
+        self.bootstrap(&["--filter", filter.name()])
     }
 
     /// The same with another limit to how long an upstream may take.
@@ -173,6 +196,13 @@ impl Setup {
     #[must_use]
     pub fn edit(mut self, piece: &str, other: &str) -> Self {
         self.edits.push((piece.to_owned(), other.to_owned()));
+        self
+    }
+
+    /// The same with a piece of the output of `ombre init` replaced by another.
+    #[must_use]
+    pub fn edit_output(mut self, piece: &str, other: &str) -> Self {
+        self.output_edits.push((piece.to_owned(), other.to_owned()));
         self
     }
 
@@ -341,6 +371,11 @@ impl Stack {
         replace(&self.policy, policy)
     }
 
+    /// The `clusters` and `listeners` that a policy needs over xDS.
+    pub fn sections(&self) -> &str {
+        &self.sections
+    }
+
     /// Replaces a file beside the policy as an editor does, by rename, and does not wait.
     ///
     /// # Errors
@@ -364,7 +399,7 @@ impl Stack {
     /// When the file cannot be written.
     pub fn save_policy(&mut self, policy: &str) -> Result<()> {
         self.edits += 1;
-        let text = marked_for(self.example, policy, self.edits) + &self.sections;
+        let text = marked_for(self.matching, policy, self.edits) + &self.sections;
         self.write_policy(text.as_bytes())
     }
 
@@ -406,14 +441,18 @@ impl Stack {
     async fn start(setup: Setup) -> Result<Self> {
         let Setup {
             policy,
-            mut example,
+            example,
+            mut matching,
             feed,
+            filter,
             timeout,
             environment,
             files,
             policies: others,
             headers,
             edits,
+            init,
+            output_edits,
             admin,
             mut arguments,
             clock,
@@ -451,10 +490,10 @@ impl Stack {
         let mut sections = String::new();
         if has_xds {
             ensure!(
-                [Example::Full, Example::of_environment()].contains(&example) && edits.is_empty(),
+                example == Example::Adopted && edits.is_empty() && output_edits.is_empty(),
                 "there is no file to take or to edit"
             );
-            example = Example::Full;
+            matching = Matching::AsWritten;
             arguments.extend(feed::serving()?);
             let clusters = [(envoy::STABLE, v1.address()), (envoy::CANARY, v2.address())];
             sections = feed::clusters(&clusters)
@@ -466,7 +505,7 @@ impl Stack {
                     timeout,
                 );
         }
-        let text = marked_for(example, &policy, 0) + &sections;
+        let text = marked_for(matching, &policy, 0) + &sections;
         replace(&path, text.as_bytes())?;
         let controller = Controller::start(controller::Settings {
             policy: path.clone(),
@@ -493,11 +532,10 @@ impl Stack {
                     (9002, v2.address()),
                 ];
                 let plain = with_ports(template(example, timeout, edits)?, &ports);
-                Config::Bootstrap(init::adopt(
-                    &plain,
-                    dir.path(),
-                    &["--policy", "policies/policy.yaml"],
-                )?)
+                let mut options = vec!["--policy", "policies/policy.yaml"];
+                options.extend(init.iter().map(String::as_str));
+                let output = init::adopt(filter, &plain, dir.path(), &options)?;
+                Config::Bootstrap(edited(output, output_edits)?)
             }
             false => Config::Example {
                 template: template(example, timeout, edits)?,
@@ -520,7 +558,7 @@ impl Stack {
             v2,
             has_xds,
             policy: path,
-            example,
+            matching,
             sections,
             probe,
             edits: 0,
@@ -561,19 +599,17 @@ fn template(
             )
             .replace("cluster: demo_v1 }", "cluster: demo_v1, timeout: 15s }");
     }
-    if example.has_specifier() {
-        let indent = " ".repeat(24);
-        let route = "route:\n                            cluster_specifier_plugin: shop";
-        let routes = format!(
-            "  routes:\n{indent}- {{ match: {{ path: {PROBE} }}, direct_response: {{ status: 200 }} }}\n"
-        );
-        template = template
-            .replace(
-                route,
-                "route: { cluster_specifier_plugin: shop, timeout: 15s }",
-            )
-            .replace("  routes:\n", &routes);
-    }
+    let indent = " ".repeat(24);
+    let route = "route:\n                            cluster_specifier_plugin: shop";
+    let routes = format!(
+        "  routes:\n{indent}- {{ match: {{ path: {PROBE} }}, direct_response: {{ status: 200 }} }}\n"
+    );
+    let template = template
+        .replace(
+            route,
+            "route: { cluster_specifier_plugin: shop, timeout: 15s }",
+        )
+        .replace("  routes:\n", &routes);
     edited(template, edits)
 }
 
@@ -598,12 +634,12 @@ fn edited(mut template: String, edits: Vec<(String, String)>) -> Result<String> 
 /// `policy` with a service whose route carries `edit` in its name, which the response of
 /// [`PROBE`] shows.
 pub fn marked(policy: &str, edit: u64) -> String {
-    marked_for(Example::Full, policy, edit)
+    marked_for(Matching::AsWritten, policy, edit)
 }
 
-fn marked_for(example: Example, policy: &str, edit: u64) -> String {
-    let (mut policy, mut cluster) = (policy.to_owned(), example.stable());
-    if example.has_specifier() {
+fn marked_for(matching: Matching, policy: &str, edit: u64) -> String {
+    let (mut policy, mut cluster) = (policy.to_owned(), envoy::STABLE);
+    if matching == Matching::Bound {
         // No other service may have a cluster of a bound one.
         cluster = "ombre_controller";
         if policy.matches("\n  - name: ").count() == 1 && !policy.contains("bind:") {

@@ -12,7 +12,7 @@ use opentelemetry_proto::tonic::resource::v1::Resource;
 /// When the Envoy of a message started, unless it says another time, in nanoseconds since the Unix epoch.
 pub const START: u64 = 1_767_225_600_000_000_000;
 
-/// The bounds of latencies in milliseconds, as in `envoy/envoy.yaml`.
+/// The bounds of latencies in milliseconds, as `ombre init --statistics` writes them.
 pub const BOUNDS: [f64; 13] = [
     1.0, 5.0, 10.0, 25.0, 50.0, 100.0, 200.0, 400.0, 800.0, 1600.0, 3200.0, 10000.0, 30000.0,
 ];

@@ -3,6 +3,7 @@
 
 mod adoption;
 mod chain;
+mod examples;
 mod facts;
 mod failovers;
 mod fixtures;

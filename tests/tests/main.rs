@@ -22,8 +22,6 @@ mod kubernetes;
 #[cfg(feature = "full")]
 mod meshes;
 #[cfg(feature = "full")]
-mod older_setups;
-#[cfg(feature = "full")]
 mod operating;
 #[cfg(feature = "full")]
 mod releasing;

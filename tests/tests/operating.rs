@@ -4,6 +4,7 @@ mod alerts;
 mod backup;
 mod broken_policy;
 mod controller_down;
+pub(crate) mod entry;
 mod envoys;
 mod full_disk;
 mod last_good;

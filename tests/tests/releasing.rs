@@ -13,5 +13,6 @@ mod ramps;
 mod record_simulate;
 mod shadow;
 pub(crate) mod shipping;
+mod statistics;
 mod sync_log;
 mod takeover;

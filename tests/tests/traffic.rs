@@ -9,6 +9,7 @@ mod cohorts;
 mod conformance;
 mod degrading;
 mod explain_in_band;
+mod filter_chain;
 mod hops;
 mod hostile;
 mod identity;

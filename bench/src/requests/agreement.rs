@@ -17,7 +17,7 @@ use super::setup::Setup;
 
 const REQUESTS: usize = 1000;
 const REPORTED: Duration = Duration::from_secs(20);
-/// The request headers by which the filter talks to a listener. An entry needs none of them.
+/// The request headers by which a script talks to its listener. ombre's filter needs none of them.
 const FOR_LISTENER: [&str; 3] = [
     "x-ombre-cluster:",
     "x-ombre-vary:",
@@ -72,11 +72,9 @@ pub(crate) fn check(setup: &Setup, cases: &[Case]) -> Result<String> {
                 policy: Policy::Counted | Policy::Bound | Policy::Protected,
                 ..
             } => {
-                let is_own = |line: &String| FOR_LISTENER.iter().any(|name| line.starts_with(name));
                 for (got, due) in received(address, &requests)?.iter().zip(&due) {
-                    let is_same = got.symmetric_difference(due).all(is_own);
                     ensure!(
-                        is_same,
+                        got == due,
                         "`{}` differs from {due:#?}\nby {got:#?}",
                         case.name
                     );
@@ -89,10 +87,10 @@ pub(crate) fn check(setup: &Setup, cases: &[Case]) -> Result<String> {
                     case.name, reference.name
                 ));
             }
-            _ if matches!(case.frame, Frame::Guard | Frame::Twins(_)) => {
-                let upstream = |lines: &BTreeSet<String>| {
-                    lines.iter().find(|it| it.starts_with("demo_v")).cloned()
-                };
+            Kind::Module {
+                policy: Policy::Routing,
+                ..
+            } => {
                 let got = received(address, &requests)?;
                 let is_same = got
                     .iter()
@@ -137,15 +135,9 @@ pub(crate) fn check(setup: &Setup, cases: &[Case]) -> Result<String> {
                 let pairs: Vec<_> = got.into_iter().zip(&due).collect();
                 let equal = pairs.iter().filter(same).count();
                 // A request for a major gets the version of the rollout, so more than its reason depends on the hash.
-                let cluster = |lines: &BTreeSet<String>| {
-                    let mut lines = lines.iter();
-                    lines
-                        .find(|line| line.starts_with("x-ombre-cluster:"))
-                        .cloned()
-                };
                 let moved = pairs
                     .iter()
-                    .filter(|(got, due)| cluster(got) != cluster(due));
+                    .filter(|(got, due)| upstream(got) != upstream(due));
                 ensure!(
                     equal + moved.count() == REQUESTS,
                     "`{}` differs in more than the version of users",
@@ -173,6 +165,10 @@ pub(crate) fn check(setup: &Setup, cases: &[Case]) -> Result<String> {
     }
     print!("{text}");
     Ok(text)
+}
+
+fn upstream(received: &BTreeSet<String>) -> Option<&String> {
+    received.iter().find(|line| line.starts_with("demo_v"))
 }
 
 fn is_decided(received: &BTreeSet<String>) -> bool {
@@ -207,5 +203,10 @@ fn one(stream: &mut TcpStream, request: &[u8]) -> Result<BTreeSet<String>> {
     let answer = read(stream, &mut buffer)?;
     ensure!(answer.status == 200, "status {}", answer.status);
     let body = String::from_utf8_lossy(buffer.get(answer.body..).unwrap_or_default()).into_owned();
-    Ok(body.lines().map(str::to_owned).collect())
+    let is_compared = |line: &&str| !FOR_LISTENER.iter().any(|name| line.starts_with(name));
+    Ok(body
+        .lines()
+        .filter(is_compared)
+        .map(str::to_owned)
+        .collect())
 }

@@ -14,11 +14,8 @@ pub(crate) const SDK: &str = "no-op wasm, SDK";
 pub(crate) const DEMO: &str = "ombre wasm, demo policy";
 pub(crate) const LARGE: &str = "ombre wasm, 10,000 routes";
 pub(crate) const MODULE: &str = "ombre module, demo policy";
-const MODULE_ANY_ROUTES: &str = "ombre module, route selected again";
 pub(crate) const MODULE_LARGE: &str = "ombre module, 10,000 routes";
-const ENTRY: &str = "ombre wasm, one entry";
 const MODULE_ROUTING: &str = "ombre module, routing header alone";
-const MODULE_TWINS: &str = "ombre module, routing header alone, twin routes";
 pub(crate) const LUA: &str = "Lua, same decisions";
 pub(crate) const COUNTED: &str = "ombre wasm, counted";
 pub(crate) const MODULE_COUNTED: &str = "ombre module, counted";
@@ -33,20 +30,18 @@ const LONG_LIST: &str = "ombre wasm, list of 100,000 ids";
 pub(crate) const BUILD: &str = "ombre, build ";
 const LUA_OWN: &str = "Lua, own 32-bit hash";
 const EXT_PROC: &str = "ext_proc, same decisions";
-/// The secret of twin routes and of the specifier, as long as that of `ombre init`.
+/// The secret of the specifier, as long as that of `ombre init`.
 pub(crate) const SECRET: &str = "6f1d0c7a9b3e42d58a7c1e90b4f2d365";
 
 /// The cluster of the external processor.
 pub(crate) const PROCESSOR: &str = "processor";
 
 /// The pairs whose ratios are printed.
-pub(crate) const COMPARED: [(&str, &str); 26] = [
+pub(crate) const COMPARED: [(&str, &str); 22] = [
     (RULES, DEMO),
     (MODULE_RULES, MODULE),
     (LONG_LIST, SHORT_LIST),
-    (ENTRY, DEMO),
     (MODULE_ROUTING, NATIVE),
-    (MODULE_TWINS, NATIVE),
     (COUNTED, LUA_COUNTED),
     (MODULE_COUNTED, LUA_COUNTED),
     (COUNTED, DEMO),
@@ -55,8 +50,6 @@ pub(crate) const COMPARED: [(&str, &str); 26] = [
     (MODULE_COUNTED, MODULE),
     (MODULE, LUA),
     (MODULE, DEMO),
-    (MODULE_ANY_ROUTES, LUA),
-    (MODULE, MODULE_ANY_ROUTES),
     (MODULE_LARGE, MODULE),
     (DEMO, LUA),
     (DEMO, LUA_OWN),
@@ -82,13 +75,9 @@ pub(crate) struct Case {
 pub(crate) enum Frame {
     /// Its own routes.
     None,
-    /// As in `envoy/envoy.yaml`: the guard, which removes and sets headers before routing, one route by
+    /// For the scripts and the processor, as over xDS: the guard, which removes and sets headers before routing, one route by
     /// `x-ombre-cluster`, and the headers of the response.
     Full,
-    /// The same without the headers of the response.
-    Guard,
-    /// So many routes to the service, each with a twin for each version, as in `envoy/twins.yaml`.
-    Twins(usize),
     /// So many routes that name the service's cluster specifier, as in `envoy/minimal.yaml`.
     Specifier(usize),
     /// Three such routes, each with the mark of v1.
@@ -99,20 +88,6 @@ pub(crate) enum Frame {
     Unmanaged,
     /// One route with `weighted_clusters`, as Flagger and Argo Rollouts write it.
     Weighted,
-}
-
-impl Frame {
-    /// Whether the filter is one entry, which polls, and writes `x-ombre-route`.
-    pub(crate) const fn is_entry(self) -> bool {
-        matches!(self, Self::Twins(_)) || self.has_specifier()
-    }
-
-    pub(crate) const fn has_specifier(self) -> bool {
-        matches!(
-            self,
-            Self::Specifier(_) | Self::Marked | Self::NoService | Self::Unmanaged
-        )
-    }
 }
 
 /// Another build of ombre.
@@ -142,7 +117,6 @@ pub(crate) enum Kind {
     /// ombre as a dynamic module: this build, or the one in `file`.
     Module {
         policy: Policy,
-        routes_by_cluster_only: bool,
         file: Option<PathBuf>,
     },
     /// The Lua script, with its own hash or with ombre's.
@@ -194,11 +168,7 @@ pub(crate) enum Policy {
 
 /// Every case, in the order of the table; other builds of the filter last.
 pub(crate) fn all(builds: &[Build]) -> Vec<Case> {
-    let module = |policy, routes_by_cluster_only, file| Kind::Module {
-        policy,
-        routes_by_cluster_only,
-        file,
-    };
+    let module = |policy| Kind::Module { policy, file: None };
     let fixed = [
         (NONE, Kind::Nothing),
         (NATIVE, Kind::Native),
@@ -207,36 +177,34 @@ pub(crate) fn all(builds: &[Build]) -> Vec<Case> {
         (SDK, Kind::SdkNoop),
         (DEMO, Kind::Ombre(Policy::Demo, None)),
         (LARGE, Kind::Ombre(Policy::Large, None)),
-        (MODULE, module(Policy::Demo, true, None)),
-        (MODULE_ANY_ROUTES, module(Policy::Demo, false, None)),
-        (MODULE_LARGE, module(Policy::Large, true, None)),
-        (ENTRY, Kind::Ombre(Policy::Demo, None)),
-        (MODULE_ROUTING, module(Policy::Routing, true, None)),
-        (MODULE_TWINS, module(Policy::Routing, true, None)),
+        (MODULE, module(Policy::Demo)),
+        (MODULE_LARGE, module(Policy::Large)),
+        (MODULE_ROUTING, module(Policy::Routing)),
         (LUA, Kind::Lua { own_hash: false }),
         (LUA_OWN, Kind::Lua { own_hash: true }),
         (COUNTED, Kind::Ombre(Policy::Counted, None)),
-        (MODULE_COUNTED, module(Policy::Counted, true, None)),
+        (MODULE_COUNTED, module(Policy::Counted)),
         (EXPERIMENT, Kind::Ombre(Policy::Experiment, None)),
-        (MODULE_EXPERIMENT, module(Policy::Experiment, true, None)),
+        (MODULE_EXPERIMENT, module(Policy::Experiment)),
         (LUA_COUNTED, Kind::CountingLua),
         (EXT_PROC, Kind::ExtProc),
         (RULES, Kind::Ombre(Policy::Rules, None)),
-        (MODULE_RULES, module(Policy::Rules, true, None)),
+        (MODULE_RULES, module(Policy::Rules)),
         (SHORT_LIST, Kind::Ombre(Policy::List(10), None)),
         (LONG_LIST, Kind::Ombre(Policy::List(100_000), None)),
     ];
     let fixed = fixed.map(|(name, kind)| (name.to_owned(), kind));
     let builds = builds.iter().map(|build| build.case(Policy::Demo));
     let all = fixed.into_iter().chain(builds);
-    let frame = |name: &str| match name {
-        NONE | NATIVE => Frame::None,
-        MODULE_ROUTING => Frame::Guard,
-        ENTRY | MODULE_TWINS => Frame::Twins(1),
-        _ => Frame::Full,
+    let frame = |kind: &Kind| match kind {
+        Kind::Nothing | Kind::Native => Frame::None,
+        Kind::Frame | Kind::Lua { .. } | Kind::CountingLua | Kind::ExtProc => Frame::Full,
+        Kind::RawNoop | Kind::SdkNoop | Kind::Ombre(..) | Kind::Module { .. } => {
+            Frame::Specifier(1)
+        }
     };
     all.map(|(name, kind)| Case {
-        frame: frame(&name),
+        frame: frame(&kind),
         name,
         kind,
     })
@@ -256,7 +224,6 @@ impl Build {
         let kind = if self.kind() == FilterKind::Module {
             Kind::Module {
                 policy,
-                routes_by_cluster_only: true,
                 file: Some(self.filter.clone()),
             }
         } else {
@@ -298,16 +265,6 @@ impl Case {
         format!("controller-{}", self.vm_id())
     }
 
-    /// The options of a filter entry, beside those in `own`.
-    fn entry(&self, mut own: Value) -> Option<Value> {
-        let options = own.as_object_mut().filter(|_| self.frame.is_entry())?;
-        options.insert("secret".to_owned(), SECRET.into());
-        if self.frame.has_specifier() {
-            options.insert("specifier".to_owned(), true.into());
-        }
-        Some(own)
-    }
-
     /// The wasm VM of this case, if it has one.
     pub(crate) fn vm(&self, files: &Files<'_>) -> Option<Value> {
         let file = match &self.kind {
@@ -342,14 +299,8 @@ impl Case {
         if self.kind == Kind::ExtProc {
             return Some(processor());
         }
-        if let Kind::Module {
-            routes_by_cluster_only,
-            ..
-        } = self.kind
-        {
-            let options = self.entry(json!({}));
-            let options = options
-                .unwrap_or_else(|| json!({ "routes_by_cluster_only": routes_by_cluster_only }));
+        if let Kind::Module { .. } = self.kind {
+            let options = json!({ "secret": SECRET, "specifier": true });
             return Some(json!({ "name": "module", "typed_config": {
                 "@type": "type.googleapis.com/envoy.extensions.filters.http.dynamic_modules.v3.DynamicModuleFilter",
                 "dynamic_module_config": { "name": self.vm_id() },
@@ -357,13 +308,12 @@ impl Case {
             }}));
         }
         let vm = self.vm(files)?;
-        let entry = self.entry(json!({ "cluster": self.controller() }));
+        let entry = json!({ "cluster": self.controller(), "secret": SECRET, "specifier": true });
         Some(json!({ "name": "wasm", "typed_config": {
             "@type": "type.googleapis.com/envoy.extensions.filters.http.wasm.v3.Wasm",
             "config": {
                 "name": self.vm_id(),
-                "root_id": "worker",
-                "configuration": entry.as_ref().map(string_value),
+                "configuration": string_value(&entry),
                 "vm_config": vm,
                 "failure_policy": "FAIL_RELOAD",
             },

@@ -39,7 +39,7 @@ pub(crate) fn marked() -> Result<String> {
     Ok(numbered + "    marks: { demo_v1: v1 }\n")
 }
 
-/// One of those without `degrade.json`, which earlier releases refuse.
+/// One of those without `degrade.json`.
 pub(crate) fn without_json(policy: &str) -> String {
     policy.replace("json: true", "json: false")
 }

@@ -18,30 +18,16 @@ pub(super) fn of(case: &Case) -> Value {
             json!({ "cluster_specifier_plugin": "shop", "timeout": "15s" }),
         )
     };
-    let twins = |prefix: &str| {
-        let twin = |cluster| {
-            let header = json!({ "name": "x-ombre-route", "string_match": { "exact": format!("{SECRET}/shop/{cluster}") } });
-            json!({ "match": { "prefix": prefix, "headers": [header] }, "route": to(cluster) })
-        };
-        [
-            twin("demo_v1"),
-            twin("demo_v2"),
-            route(prefix, to("demo_v1")),
-        ]
-    };
     let health = [route("/health/", to(OTHER))].into_iter();
     match case.frame {
         Frame::None if case.kind == Kind::Native => native_routes(),
         Frame::None => json!([route("/", to("demo_v1"))]),
-        Frame::Full | Frame::Guard => {
+        Frame::Full => {
             json!([route(
                 "/",
                 json!({ "cluster_header": "x-ombre-cluster", "timeout": "15s" })
             )])
         }
-        Frame::Twins(count) => health
-            .chain(prefixes(count).flat_map(|prefix| twins(&prefix)))
-            .collect(),
         Frame::Specifier(count) => health
             .chain(prefixes(count).map(|prefix| specified(&prefix)))
             .collect(),

@@ -19,18 +19,14 @@ const MEMBER_RELEASING: &str = "ombre wasm, README, member during a release";
 const MARKED: &str = "ombre wasm, README, marked route between releases";
 const JSON: &str = "ombre wasm, gzipped JSON of 2 KiB during a release";
 const UNREAD_JSON: &str = "ombre wasm, gzipped JSON of 2 KiB without degrade.json";
-const TWINS: &str = "ombre wasm, twins, 3 routes";
 const MANY_BOUND: &str = "ombre wasm, specifier, 500 routes";
-const MANY_TWINS: &str = "ombre wasm, twins, 500 routes";
 const NO_SERVICE: &str = "ombre wasm, request of no service";
 const UNMANAGED: &str = "ombre wasm, unmanaged route";
 const WEIGHTED: &str = "no filter, weighted_clusters";
 const EMPTY: &str = "no-op wasm, SDK, request of no service";
 
-pub(super) const TARGETS: [Target; 18] = [
+pub(super) const TARGETS: [Target; 16] = [
     Target::new(Cost::Total, UNMANAGED, NONE, 1.1),
-    Target::new(Cost::Total, BOUND, TWINS, 1.08),
-    Target::new(Cost::Total, MANY_BOUND, MANY_TWINS, 0.8),
     Target::new(Cost::Added, NO_SERVICE, EMPTY, 1.5),
     Target::new(Cost::Added, RELEASING, LUA_COUNTED, 0.95),
     Target::new(Cost::Added, IDLE, LUA_COUNTED, 0.65),
@@ -74,11 +70,7 @@ impl Target {
 /// The cases that the targets compare, and other builds of the filter with three routes.
 pub(super) fn cases(builds: &[Build]) -> Vec<Case> {
     let wasm = |policy| Kind::Ombre(policy, None);
-    let module = |policy| Kind::Module {
-        policy,
-        routes_by_cluster_only: false,
-        file: None,
-    };
+    let module = |policy| Kind::Module { policy, file: None };
     let fixed = [
         (NONE, Kind::Nothing, Frame::None),
         (UNMANAGED, wasm(Policy::Idle), Frame::Unmanaged),
@@ -127,9 +119,7 @@ pub(super) fn cases(builds: &[Build]) -> Vec<Case> {
         ),
         (PROTECTED, wasm(Policy::Protected), Frame::Specifier(3)),
         (BOUND, wasm(Policy::Bound), Frame::Specifier(3)),
-        (TWINS, wasm(Policy::Counted), Frame::Twins(3)),
         (MANY_BOUND, wasm(Policy::Bound), Frame::Specifier(500)),
-        (MANY_TWINS, wasm(Policy::Counted), Frame::Twins(500)),
     ];
     let fixed = fixed.map(|(name, kind, frame)| Case {
         name: name.to_owned(),

@@ -110,9 +110,9 @@ pub struct BuildsStatus {
     /// Whether the streams of a build that has just been rolled back are still open.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub closing_streams: bool,
-    /// The jobs that have not ended, in order of arrival. Controllers before 0.4.0 send none.
+    /// The jobs that have not ended, in order of arrival.
     #[serde(default)]
-    pub jobs: Option<Vec<JobView>>,
+    pub jobs: Vec<JobView>,
     /// How long the policy lets a build take until it is stable, without waits.
     #[serde(default)]
     pub release_seconds: Option<u64>,
@@ -203,7 +203,7 @@ impl From<BuildsView> for BuildsStatus {
             stale_build: false,
             starting: false,
             closing_streams: false,
-            jobs: None,
+            jobs: Vec::new(),
             release_seconds: None,
             warnings: Vec::new(),
             bypasses: Vec::new(),

@@ -41,7 +41,7 @@ pub enum ErrorCode {
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
 pub struct ErrorBody {
-    /// `None` from release 2144a06.
+    /// `None` if another server has answered, such as a proxy.
     pub code: Option<ErrorCode>,
     /// What is wrong, and what to do.
     pub detail: Option<String>,

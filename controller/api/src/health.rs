@@ -14,7 +14,7 @@ pub struct ServiceHealth {
     pub versions: Vec<VersionHealth>,
     /// What an operator should know of failing versions, and what to do.
     pub needs_person: Vec<String>,
-    /// The Envoys whose filter is too old to count requests between releases, or to move them.
+    /// The Envoys whose reports of requests between releases do not arrive.
     pub uncounted_envoys: Vec<String>,
     /// The service of which this one is a member.
     #[serde(default, skip_serializing_if = "Option::is_none")]

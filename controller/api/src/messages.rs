@@ -175,9 +175,9 @@ pub struct Service {
     #[serde(default)]
     #[schema(value_type = Vec<Object>)]
     pub rescues: Vec<RescuePair>,
-    /// Whether it needs Envoy's statistics, even where the filter reports outcomes. Earlier releases omit it.
+    /// Whether it needs Envoy's statistics, even where the filter reports outcomes.
     #[serde(default)]
-    pub reads_statistics: Option<bool>,
+    pub reads_statistics: bool,
     /// Its rules, and the limits of its rollout and experiments, in sentences.
     #[serde(default)]
     pub audiences: Vec<String>,

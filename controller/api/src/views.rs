@@ -61,7 +61,7 @@ pub struct Release {
     pub why: String,
     pub next: String,
     pub by_itself: String,
-    pub guarded: Option<bool>,
+    pub guarded: bool,
     pub group: Option<String>,
     pub local_breaker: Option<Circuit>,
     pub envoys: Running,
@@ -122,10 +122,10 @@ pub struct Breaker {
 pub struct CommandOutcome {
     pub service: String,
     pub done: String,
-    #[serde(default)]
-    why: String,
     pub next: String,
-    pub moved: Option<bool>,
+    /// Whether the phase or the share changed.
+    #[serde(default)]
+    pub moved: bool,
     pub envoys: Option<Running>,
 }
 
@@ -150,6 +150,7 @@ pub struct Envoy {
     pub workers: Option<u32>,
     pub rejected: Option<u64>,
     pub filter: Option<String>,
+    pub release: Option<String>,
     pub xds: Option<Xds>,
 }
 
@@ -205,13 +206,6 @@ pub struct Described<T> {
 #[derive(Debug, Deserialize)]
 pub struct Preview {
     pub changes: bool,
-}
-
-impl CommandOutcome {
-    /// Whether the phase or the share changed. Release 2144a06 does not say so, and then repeats `why` in `done`.
-    pub fn has_moved(&self) -> bool {
-        self.moved.unwrap_or(self.done == self.why)
-    }
 }
 
 impl<T> Deref for Whole<T> {

@@ -69,7 +69,7 @@ test("among 200 services, the failing ones come first", async ({ demo, page }) =
   await expect(page.getByText("1 failing version")).toBeVisible();
   await expect(traffic).toContainText(message);
   await expect(traffic).toContainText("idle-0 no requests in the last minute");
-  await expect(traffic).toContainText("The filter of 1 Envoy is too old");
+  await expect(traffic).toContainText("The reports of 1 Envoy do not arrive");
   await expect(region(page, "Releases")).toBeVisible();
   await inspect(page, "services");
 

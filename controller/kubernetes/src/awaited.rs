@@ -4,7 +4,7 @@
 use serde::Deserialize;
 use serde_json::Value;
 
-use crate::deployment::{Deployment, revision};
+use crate::deployment::revision;
 use crate::json::{at, text};
 use crate::mesh::Kind;
 use crate::names::GROUP;
@@ -27,18 +27,12 @@ pub enum Outcome {
 
 /// The Deployment whose templates a Release ships.
 pub fn deployment(release: &Value) -> Option<&str> {
-    let names = ["/spec/workload/deployment", "/spec/deployments/candidate"]
-        .map(|pointer| text(release, pointer));
-    names.into_iter().find(|name| !name.is_empty())
+    Some(text(release, "/spec/workload/deployment")).filter(|name| !name.is_empty())
 }
 
 /// The revision of that Deployment's template.
-pub fn template(release: &Value, deployment: &Value) -> String {
-    if at(release, "/spec/workload").is_null() {
-        Deployment::new(0, at(deployment, "/spec"), &Value::Null).revision
-    } else {
-        revision(at(deployment, "/spec/template"))
-    }
+pub fn template(deployment: &Value) -> String {
+    revision(at(deployment, "/spec/template"))
 }
 
 /// The outcome for a revision, and the Release's message.
@@ -85,10 +79,7 @@ pub fn is_overruled(release: &Value, deployment: &Value) -> bool {
         .is_some_and(|condition| condition.status == "True");
     // While it finishes a promoted candidate, ombre itself has resumed the Deployment.
     let is_held_back = status.candidate.is_some() && status.phase != Some(Phase::Finishing);
-    !at(release, "/spec/workload").is_null()
-        && is_accepted
-        && is_held_back
-        && *at(deployment, "/spec/paused") != true
+    is_accepted && is_held_back && *at(deployment, "/spec/paused") != true
 }
 
 #[cfg(test)]
@@ -99,37 +90,14 @@ mod tests {
 
     #[test]
     fn only_an_operators_resume_overrules_a_verdict() {
-        for (name, field, phase, accepted, is_paused, expected) in [
-            ("forced", "workload", "FailedBack", "True", false, true),
-            ("stalled", "workload", "Waiting", "True", false, true),
-            (
-                "still_paused",
-                "workload",
-                "FailedBack",
-                "True",
-                true,
-                false,
-            ),
-            (
-                "stuck_rollout",
-                "workload",
-                "Finishing",
-                "True",
-                false,
-                false,
-            ),
-            ("invalid_spec", "workload", "Waiting", "False", false, false),
-            (
-                "never_paused",
-                "deployments",
-                "FailedBack",
-                "True",
-                false,
-                false,
-            ),
+        for (name, phase, accepted, is_paused, expected) in [
+            ("forced", "FailedBack", "True", false, true),
+            ("stalled", "Waiting", "True", false, true),
+            ("still_paused", "FailedBack", "True", true, false),
+            ("stuck_rollout", "Finishing", "True", false, false),
+            ("invalid_spec", "Waiting", "False", false, false),
         ] {
             let release = json!({
-                "spec": { field: {} },
                 "status": {
                     "phase": phase,
                     "candidate": { "version": "candidate" },

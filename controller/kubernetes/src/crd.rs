@@ -1,5 +1,7 @@
 //! The CustomResourceDefinition of `Release`, generated from the types of the policy language.
 
+use std::collections::BTreeMap;
+
 use ombre_language::raw::RawService;
 use schemars::JsonSchema;
 use schemars::generate::SchemaSettings;
@@ -7,7 +9,7 @@ use serde_json::{Map, Value, json};
 
 use crate::json::set;
 use crate::names::{GROUP, ServiceRef};
-use crate::spec::{Deployments, Workload};
+use crate::spec::Workload;
 use crate::status::Status;
 
 /// The keywords that are copied as they are. Defaults stay with the controller.
@@ -80,7 +82,11 @@ pub fn definition() -> Value {
 
 fn spec() -> Value {
     let mut spec = Value::from(schema::<RawService>());
-    replace(&mut spec, "name", "deployments", schema::<Deployments>());
+    // The API server would prune an unknown field, and leave a valid rollout to a stale Deployment.
+    let mut removed = schema::<BTreeMap<String, String>>();
+    let description = "No longer supported: a Release that has it is refused. Use `workload`.";
+    removed.insert("description".to_owned(), description.into());
+    replace(&mut spec, "name", "deployments", removed);
     replace(&mut spec, "", "workload", schema::<Workload>());
     if let Some(fields) = spec.as_object_mut() {
         fields.remove("required");

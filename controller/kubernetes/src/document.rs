@@ -25,7 +25,7 @@ const SERVICE: &str = "services[0]";
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Origin {
     pub(crate) spec: Spec,
-    /// `None` without `deployments` or `workload`.
+    /// `None` without a `workload`.
     pub(crate) track: Option<Track>,
 }
 

@@ -67,7 +67,7 @@ impl Choice {
         self.before.as_ref().map(|it| &it.spec)
     }
 
-    fn accepted(&self) -> Option<&Spec> {
+    pub(crate) fn accepted(&self) -> Option<&Spec> {
         match &self.newest {
             Newest::Spec(Ok(checked)) => Some(&checked.0),
             _ => None,

@@ -17,7 +17,7 @@ use crate::record::Record;
 use crate::service::Unusable;
 use crate::settings::Settings;
 use crate::spec::Spec;
-use crate::track::{Pair, Track};
+use crate::track::Track;
 
 /// Remembers its results, so that an edit checks and renders only one Release.
 #[derive(Debug)]
@@ -86,17 +86,6 @@ impl Desired {
             .collect()
     }
 
-    /// The services of the Releases with two `deployments`.
-    pub fn paired(&self) -> BTreeSet<String> {
-        let paired = self.standings.iter().filter(|(_, standing)| {
-            standing
-                .origin
-                .as_ref()
-                .is_some_and(|origin| origin.spec.deployments.is_some())
-        });
-        paired.map(|(key, _)| key.service()).collect()
-    }
-
     /// Whether both have the same documents and rejections.
     pub fn asks_the_same(&self, other: &Self) -> bool {
         self.documents == other.documents && self.rejected == other.rejected
@@ -132,7 +121,7 @@ impl Reconciler {
     }
 
     /// `in_force` has the text of each published document, and `refused` the problems that a spec has together with
-    /// other documents. A refused spec is replaced by the one in force, whose Deployments and Services are still followed.
+    /// other documents. A refused spec is replaced by the one in force, whose workload and Services are still followed.
     pub fn desired(
         &mut self,
         objects: &Objects,
@@ -371,17 +360,14 @@ fn backends<'c>(
     backends
 }
 
-/// `None` without `deployments` or `workload`.
+/// A refused spec without a workload keeps the track in force, which 0.7.0 stored for two `deployments`. Without it, their
+/// candidate would get users whatever it runs.
 fn track(key: &Key, choice: &Choice, objects: &Objects) -> Option<Track> {
-    let spec = choice.spec()?;
-    let Some(pair) = pair(key, spec, objects) else {
-        return recorded_track(key, spec, objects);
-    };
-    let before = choice.before.as_ref().and_then(|it| it.track.clone());
-    match objects.releases.get(key) {
-        Some(release) => Some(before.unwrap_or_default().next(pair, &release.edition.uid)),
-        None => before,
-    }
+    let kept = choice
+        .before
+        .as_ref()
+        .filter(|_| choice.accepted().is_none());
+    recorded_track(key, choice.spec()?, objects).or_else(|| kept?.track.clone())
 }
 
 fn record(key: &Key, spec: &Spec, objects: &Objects) -> Option<Record> {
@@ -397,15 +383,6 @@ fn recorded_track(key: &Key, spec: &Spec, objects: &Objects) -> Option<Track> {
             .map(|record| record.track(&key.name))
             .unwrap_or_default(),
     )
-}
-
-/// The Deployments that a spec names.
-pub(crate) fn pair<'o>(key: &Key, spec: &Spec, objects: &'o Objects) -> Option<Pair<'o>> {
-    let names = spec.deployments.as_ref()?;
-    Some(Pair {
-        stable: objects.deployments.get(&key.sibling(&names.stable)),
-        candidate: objects.deployments.get(&key.sibling(&names.candidate)),
-    })
 }
 
 #[cfg(test)]

@@ -5,8 +5,6 @@ use std::net::{IpAddr, SocketAddr};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use crate::json::Labels;
-use crate::selector::Selector;
 use crate::settings::Balance;
 
 /// The `spec` of a Service.
@@ -16,7 +14,6 @@ pub struct Service {
     #[serde(rename = "clusterIP")]
     cluster_ip: String,
     ports: Vec<Port>,
-    selector: Value,
     ip_families: Vec<String>,
     session_affinity: String,
     internal_traffic_policy: String,
@@ -52,11 +49,6 @@ pub(crate) enum Unusable {
 }
 
 impl Service {
-    pub(crate) fn selects(&self, pod: &Labels) -> bool {
-        let selector = Selector::of_labels(&self.selector);
-        selector.pairs().next().is_some() && selector.matches(pod)
-    }
-
     /// The fields of a policy's cluster that lead to a port. `host` is the Service's DNS name.
     pub(crate) fn cluster(
         &self,

@@ -9,7 +9,6 @@ use std::collections::BTreeSet;
 
 use ombre_language::policy::HOTFIX_STAGE;
 use ombre_language::safeguards::Safeguard;
-use schemars::JsonSchema;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
@@ -34,7 +33,6 @@ pub(crate) struct Spec {
     pub(crate) backends: Vec<ServiceRef>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) members: Vec<Member>,
-    pub(crate) deployments: Option<Deployments>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) workload: Option<Workload>,
     /// The Services whose rules it takes. Empty if its `routes` say which requests it takes.
@@ -50,16 +48,7 @@ pub(crate) struct Spec {
     pub(crate) plan_bytes: usize,
 }
 
-/// Starts a release whenever the pod template of the candidate changes.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-pub(crate) struct Deployments {
-    /// The Deployment behind the `default` version.
-    pub(crate) stable: String,
-    /// The Deployment behind the rollout's `candidate`.
-    pub(crate) candidate: String,
-}
-
+const TWO_DEPLOYMENTS: &str = "is no longer supported: replace it, `versions`, `default` and `rollout.candidate` with a `workload` that names the stable Deployment and its Service";
 const NO_PORT: &str = "has no `port`: name a port of the Service";
 
 /// A mistake: its path below `spec`, and the message.
@@ -79,6 +68,9 @@ impl Spec {
         }
         let mut service: Map<String, Value> = serde_json::from_str(text)
             .or_else(|error| mistake("", &format!("cannot be read: {error}")))?;
+        if service.contains_key("deployments") {
+            return mistake(".deployments", TWO_DEPLOYMENTS);
+        }
         let members = Member::take_all(&mut service, proxy)?;
         let workload: Option<Workload> = take(&mut service, "", "workload")?;
         if let Some(workload) = &workload {
@@ -86,7 +78,6 @@ impl Spec {
                 .expand(&mut service, !members.is_empty())
                 .or_else(|(path, message)| mistake(path, message))?;
         }
-        let deployments = take(&mut service, "", "deployments")?;
         let mut backends = Vec::new();
         for (index, version) in own_indices(&members).zip(items(service.get_mut("versions"))) {
             backends.push(backend(version, &format!(".versions[{index}]"), proxy)?);
@@ -105,19 +96,16 @@ impl Spec {
         }
         let except_rules = take(&mut service, "", "except_rules")?.unwrap_or_default();
         qualify(key, &mut service)?;
-        let spec = Self {
+        Ok(Self {
             service,
             backends,
             members,
-            deployments,
             bind,
             workload,
             except_rules,
             safeguards: Vec::new(),
             plan_bytes: 0,
-        };
-        spec.check_deployments()?;
-        Ok(spec)
+        })
     }
 
     /// The policy's service. While `track` releases no build, it has no rollout and the stable Service serves both
@@ -280,30 +268,6 @@ impl Spec {
     fn position(&self, version: Option<&str>) -> Option<usize> {
         let mut versions = self.service.get("versions")?.as_array()?.iter();
         versions.position(|it| it.get("name").and_then(Value::as_str) == version)
-    }
-
-    fn check_deployments(&self) -> Result<(), Mistake> {
-        let Some(Deployments { stable, candidate }) = &self.deployments else {
-            return Ok(());
-        };
-        let backend = |version| self.backends.get(self.position(version)?);
-        let is_shared = self.stable() != self.candidate()
-            && backend(self.stable()).is_some_and(|it| Some(it) == backend(self.candidate()));
-        let problem = match () {
-            () if stable == candidate => "names one Deployment twice: the candidate needs its own",
-            () if self.candidate().is_none() => {
-                "needs a `rollout`, which says how each new build ramps"
-            }
-            () if is_shared => "needs a Service or subset for each of the two versions",
-            () if self.build_id(self.candidate()).is_some() => {
-                "sets the candidate's `build_id`: remove that field"
-            }
-            () if self.field("degrade", "sync_log").is_some() => {
-                "returns users to the stable version without applying `degrade.sync_log`: remove one of the two"
-            }
-            () => return Ok(()),
-        };
-        mistake(".deployments", problem)
     }
 }
 

@@ -135,7 +135,7 @@ impl Status {
         if !is_current || !standing.is_in_force && standing.verdict.is_ok() {
             return None;
         }
-        let mut situation = Situation::of(key, standing.origin.as_deref(), objects, progress);
+        let mut situation = Situation::of(standing.origin.as_deref(), progress);
         if standing
             .origin
             .as_ref()

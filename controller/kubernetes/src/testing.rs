@@ -5,9 +5,8 @@ use std::sync::Arc;
 
 use ombre_language::load::{SourceFile, load};
 use ombre_language::policy::Policy;
-use serde_json::{Value, json};
+use serde_json::Value;
 
-use crate::deployment::Deployment;
 use crate::document::NoFiles;
 use crate::names::Key;
 use crate::objects::{Edition, Objects, Release};
@@ -23,7 +22,7 @@ default: stable
 rollout: { candidate: candidate, weight: 10 }
 degrade: {}
 ";
-pub(crate) const DEPLOYMENTS: &str = "deployments: { stable: checkout, candidate: checkout-next }";
+pub(crate) const WORKLOAD: &str = "workload: { deployment: checkout, service: { name: checkout, port: 80 } }, versions: ~, default: ~";
 
 pub(crate) fn key() -> Key {
     Key::new("shop", "checkout")
@@ -32,20 +31,6 @@ pub(crate) fn key() -> Key {
 pub(crate) fn settings(text: &str) -> Settings {
     let (name, text) = ("kubernetes.yaml".to_owned(), text.to_owned());
     Settings::load(SourceFile { name, text }).unwrap()
-}
-
-/// An image of one letter. `~` is rolling out, `!` has no available pod, `?` is stuck, `0` has no replicas.
-pub(crate) fn deployment(text: &str, generation: i64) -> Option<Deployment> {
-    let (image, state) = text.split_at_checked(1)?;
-    let spec = json!({ "replicas": u8::from(state != "0"), "template": { "spec": { "containers": [{ "image": image }] } } });
-    let status = json!({
-        "observedGeneration": generation,
-        "replicas": 1,
-        "updatedReplicas": u8::from(!matches!(state, "~" | "?")),
-        "availableReplicas": u8::from(!matches!(state, "!" | "0")),
-        "conditions": [{ "reason": if state == "?" { "ProgressDeadlineExceeded" } else { "" } }],
-    });
-    Some(Deployment::new(generation, &spec, &status))
 }
 
 pub(crate) struct World {
@@ -92,13 +77,6 @@ impl World {
             ..Release::default()
         };
         self.objects.releases.items = Some([(key(), Arc::new(release))].into());
-    }
-
-    pub(crate) fn deploy(&mut self, stable: &str, candidate: &str) {
-        let all = [("checkout", stable), ("checkout-next", candidate)].into_iter();
-        let all =
-            all.filter_map(|(name, it)| Some((key().sibling(name), Arc::new(deployment(it, 1)?))));
-        self.objects.deployments.items = Some(all.collect());
     }
 
     pub(crate) fn desired(&mut self) -> Desired {

@@ -233,7 +233,7 @@ fn policy_status(
             reads_address: needs.reads_address,
             reads_claims: needs.reads_claims,
             claims: needs.claims.into_iter().map(str::to_owned).collect(),
-            reads_statistics: Some(needs.reads_statistics),
+            reads_statistics: needs.reads_statistics,
             audiences: audiences.to_vec(),
             lanes: lanes.remove(name).unwrap_or_default(),
             slots: slots.remove(name),

@@ -215,13 +215,8 @@ mod tests {
 
     #[test]
     fn every_example_sends_what_is_read() {
-        let read = |name: &str| {
-            let path = format!("{}/../envoy/{name}", env!("CARGO_MANIFEST_DIR"));
-            let text = std::fs::read_to_string(path).unwrap();
-            serde_saphyr::from_str::<Value>(&text).unwrap()
-        };
-        let examples = ["envoy.yaml", "eight-places.yaml", "lifecycle.yaml"].map(read);
-        for example in examples.into_iter().chain([parsed(&[])]) {
+        let example = serde_saphyr::from_str(include_str!("../../../envoy/lifecycle.yaml"));
+        for example in [example.unwrap(), parsed(&[])] {
             let filter = at(&example, &format!("{SINK}{FILTER}"));
             assert_eq!(*filter, Value::from(pushed_filter()));
             let node = at(&example, "/node/id");

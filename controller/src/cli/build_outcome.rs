@@ -185,7 +185,7 @@ fn fail_back(client: &ControllerClient, service: &str, build: &Build) -> Option<
     entries.rfind(|entry| state_after(entry).is_some_and(is_its))
 }
 
-/// The entry of the promotion, with the verdict from the end of the watch. Controllers before 0.5.0 store none.
+/// The entry of the promotion, with the verdict from the end of the watch.
 fn promotion(client: &ControllerClient, service: &str, build: &Build) -> Option<HistoryEntry> {
     let mut entries = history(client, service, "promoted")?.into_iter();
     // An undo restores a build without a promotion.

@@ -220,7 +220,7 @@ pub(crate) fn run(
     for service in matching(&client, &args.service, command)? {
         let answer = carry_out(&client, args, &service, command, output);
         answers.push(answer.map_err(|error| {
-            if !is_done_already(command, &error) {
+            if !is_done_already(&error) {
                 ended = Ended::Failed;
             }
             (service, format!("{error:#}"))
@@ -240,15 +240,9 @@ pub(crate) fn run(
 }
 
 /// Whether a service refuses the command because it is already as the command would make it.
-fn is_done_already(command: Command, error: &anyhow::Error) -> bool {
-    let Some(Refused { code, detail, .. }) = error.downcast_ref() else {
-        return false;
-    };
-    match (code, command.refusal_when_done()) {
-        (Some(code), _) => *code == ErrorCode::AlreadyDone,
-        // Release 2144a06 sends no code.
-        (None, refusal) => refusal.is_some_and(|it| detail.ends_with(&it.to_string())),
-    }
+fn is_done_already(error: &anyhow::Error) -> bool {
+    let refused = error.downcast_ref::<Refused>();
+    refused.is_some_and(|it| it.code == Some(ErrorCode::AlreadyDone))
 }
 
 /// The services with a release whose names match.
@@ -369,7 +363,7 @@ fn note_envoys(outcome: &mut Outcome, now: &BTreeMap<String, Running>) {
 fn answer_text(outcome: &CommandOutcome) -> String {
     let Running { serving, running } = outcome.envoys.unwrap_or_default();
     let envoys = match serving {
-        _ if !outcome.has_moved() => String::new(),
+        _ if !outcome.moved => String::new(),
         _ if outcome.envoys.is_none() => {
             "; propagation status unknown, see `ombre envoys`".to_owned()
         }
@@ -391,56 +385,24 @@ fn phase(text: &str) -> Result<PhaseName, String> {
 
 #[cfg(test)]
 mod tests {
-    use ombre_release::machine::CommandRefusal;
-
     use super::*;
 
     #[test]
     fn refusal_is_no_failure_when_nothing_is_left_to_do() {
-        let rollback = Command::Rollback { force: false };
-        let half = Command::SetWeight(Share::whole_percent(50));
-        for (name, command, refusal, expected) in [
-            ("failed back", rollback, CommandRefusal::FailedBack, true),
-            (
-                "all users",
-                Command::Promote,
-                CommandRefusal::AtTarget,
-                true,
-            ),
-            ("not paused", Command::Resume, CommandRefusal::Nothing, true),
-            ("locked", half, CommandRefusal::Locked, false),
-            (
-                "locked step",
-                Command::Promote,
-                CommandRefusal::Locked,
-                false,
-            ),
-            ("aborted", Command::Promote, CommandRefusal::Aborted, false),
+        for (code, expected) in [
+            (Some(ErrorCode::AlreadyDone), true),
+            (Some(ErrorCode::Conflict), false),
+            (None, false),
         ] {
-            let error = Refused {
+            let refused = Refused {
                 status: 409,
-                code: None,
-                detail: refusal.to_string(),
+                code,
+                detail: "no".to_owned(),
                 problems: Vec::new(),
             };
-            let code = if expected {
-                ErrorCode::AlreadyDone
-            } else {
-                ErrorCode::Conflict
-            };
-            let reworded = Refused {
-                code: Some(code),
-                detail: "no".to_owned(),
-                ..error.clone()
-            };
-            assert_eq!(
-                is_done_already(command, &reworded.into()),
-                expected,
-                "{name}"
-            );
-            assert_eq!(is_done_already(command, &error.into()), expected, "{name}");
+            assert_eq!(is_done_already(&refused.into()), expected, "{code:?}");
         }
-        assert!(!is_done_already(rollback, &anyhow::anyhow!("no answer")));
+        assert!(!is_done_already(&anyhow::anyhow!("no answer")));
     }
 
     #[test]

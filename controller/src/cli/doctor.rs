@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use ombre_api::messages::Service;
-use ombre_api::views::{Presence, Release, Services};
+use ombre_api::views::{Presence, Services};
 use ombre_envoy::check::{self, Evidence, Known, Notes};
 use ombre_envoy::target::Target;
 use ombre_language::policy::ServiceApis;
@@ -192,7 +192,6 @@ fn controller(args: &DoctorArgs, checkup: &mut Checkup) -> (Known, Vec<ServiceAp
     }
     let read = status.envoys.iter().filter(|envoy| envoy.has_statistics);
     let read = read.map(|envoy| envoy.name.clone()).collect();
-    // Controllers before 0.7.0 send none.
     let apis = status.json.get("apis").map(Vec::deserialize);
     let policy = status.view.policy.map(|policy| policy.services);
     (
@@ -203,11 +202,8 @@ fn controller(args: &DoctorArgs, checkup: &mut Checkup) -> (Known, Vec<ServiceAp
 }
 
 fn known(services: Vec<Service>, releases: &Services, read: Vec<String>) -> Known {
-    let is_guarded = |release: &Release| release.guarded.unwrap_or(release.judgement.is_some());
-    let is_judged = releases.services.iter().any(is_guarded);
-    // An earlier controller does not say where its evidence is from.
-    let reads_statistics = |service: &Service| service.reads_statistics.unwrap_or(is_judged);
-    let evidence = if services.iter().any(reads_statistics) {
+    let is_judged = releases.services.iter().any(|it| it.guarded);
+    let evidence = if services.iter().any(|it| it.reads_statistics) {
         Evidence::Statistics
     } else if is_judged {
         Evidence::Reports

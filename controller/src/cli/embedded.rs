@@ -33,14 +33,10 @@ pub(crate) enum Example {
     Plain,
     /// An Envoy configuration with one filter entry and a cluster specifier.
     Minimal,
-    /// An Envoy configuration that routes by `cluster_header` and pushes its statistics.
-    EightPlaces,
     /// The cluster through which a remote Envoy reaches the controller.
     ControllerOverTls,
     /// A policy for `ombre run`.
     RunPolicy,
-    /// An Envoy configuration with one filter entry and twin routes.
-    Twins,
 }
 
 /// The filter.
@@ -64,8 +60,6 @@ pub(crate) fn print_example(args: &ExampleArgs, output: OutputFormat) -> anyhow:
     let text = match args.name {
         Example::Plain => include_str!("../../../envoy/plain.yaml"),
         Example::Minimal => include_str!("../../../envoy/minimal.yaml"),
-        Example::Twins => include_str!("../../../envoy/twins.yaml"),
-        Example::EightPlaces => include_str!("../../../envoy/eight-places.yaml"),
         Example::ControllerOverTls => include_str!("../../../envoy/controller-over-tls.yaml"),
         Example::RunPolicy => include_str!("../../../envoy/run-policy.yaml"),
     };

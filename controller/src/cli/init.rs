@@ -14,7 +14,6 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{anyhow, ensure};
 use ombre_envoy::flags::Flags;
-use ombre_envoy::model::Model;
 
 use super::controller_client::runtime;
 use super::output::OutputFormat;
@@ -72,14 +71,11 @@ pub(crate) fn run(args: &InitArgs, output: OutputFormat) -> anyhow::Result<()> {
     joining::complete_flags(&directory, &given, &mut typed);
     let other_envoy = joining::other_envoy(&directory, &given);
     let previous = Previous::find(&mut directory, &given, &typed);
-    let has_ombre = Model::of(&given.configuration).has_filter();
-    directory.flags.twins &= !args.convert;
     if let Some(path) = given.files.first()
         && path.is_file()
         && !given.has(&directory.output())
     {
         directory.flags.envoy_config = Some(directory.portable(path));
-        directory.flags.convert = has_ombre && (args.convert || flags.convert);
     }
     let generator = Generator::new(args, &directory, previous.secret()?)?;
     let mut draft = previous
@@ -99,6 +95,5 @@ fn typed_flags(args: &InitArgs, directory: &Directory) -> Flags {
     flags.token_file = flags.token_file.as_ref().map(relative);
     flags.local_socket = args.local_socket.as_ref().map(relative);
     flags.policy = args.policy.iter().map(relative).collect();
-    flags.twins = args.twins;
     flags
 }

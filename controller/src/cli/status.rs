@@ -101,13 +101,13 @@ fn with_lines(text: String, lines: impl Iterator<Item = String>) -> String {
     }
 }
 
-/// The jobs of all services. Controllers before 0.4.0 send none.
+/// The jobs of all services.
 fn jobs(controller: &Whole<Status>) -> Vec<JobView> {
     let jobs = controller.json.get("jobs").map(Vec::deserialize);
     jobs.and_then(Result::ok).unwrap_or_default()
 }
 
-/// The notes on the policy; for one service, without those on other policy files. Earlier controllers send none.
+/// The notes on the policy; for one service, without those on other policy files.
 fn notes(controller: &Status, service: Option<&str>) -> Vec<Problem> {
     let mut notes = controller.notes.clone();
     if let Some(policy) = &controller.policy

@@ -165,7 +165,6 @@ impl Standing {
             status: format!("waiting at {}; next: {}", self.share, self.next),
             is_routine: goes_on && !has_findings && held_by.is_empty() && needs_person.is_empty(),
             details: needs_person,
-            // Earlier controllers name no stages.
             view: (!self.stages.shares.is_empty()).then(|| View {
                 service: service.to_owned(),
                 stages: self.stages,

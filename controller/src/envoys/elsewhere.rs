@@ -6,7 +6,9 @@ use std::time::{Duration, Instant};
 use ombre_plan::filter_kind::FilterKind;
 use serde::{Deserialize, Serialize};
 
-use super::{EntryReport, Envoy, EnvoyId, Envoys, REMOVE_AFTER, Revisions, XdsStatus};
+use super::{
+    EntryReport, Envoy, EnvoyId, Envoys, FilterRelease, REMOVE_AFTER, Revisions, XdsStatus,
+};
 use crate::store::EnvoyName;
 
 /// What other controllers reported last, by their names.
@@ -42,10 +44,15 @@ struct ReportedEnvoy {
     /// Whether it has a poll or a stream.
     is_connected: bool,
     ages: Ages,
-    /// It follows the list of Envoys, where release 2144a06 does not look.
+    /// Each of these two has a list of its own, after that of the Envoys.
     #[serde(skip)]
     entry: EntryReport,
+    #[serde(skip)]
+    release: Option<FilterRelease>,
 }
+
+/// An entry as 0.7.0 encodes it, with two flags that are always false.
+type ReportedEntry = (EntryReport, [bool; 2]);
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 struct Ages {
@@ -70,8 +77,10 @@ impl Envoys {
         let envoys = self.own(now).into_iter().filter(|envoy| !envoy.is_missing);
         let mut reported: Vec<_> = envoys.map(|envoy| ReportedEnvoy::of(envoy, now)).collect();
         let encode = |envoys: &[ReportedEnvoy]| {
-            let entries = Vec::from_iter(envoys.iter().map(|envoy| &envoy.entry));
-            postcard::to_vec(&(envoys, entries)).unwrap_or_default()
+            let entries = envoys.iter().map(|it| (it.entry.clone(), [false; 2]));
+            let releases = Vec::from_iter(envoys.iter().map(|it| &it.release));
+            let lists = (envoys, Vec::<ReportedEntry>::from_iter(entries), releases);
+            postcard::to_vec(&lists).unwrap_or_default()
         };
         let body = encode(&reported);
         for envoy in &mut reported {
@@ -87,9 +96,16 @@ impl Envoys {
         let Ok((mut envoys, rest)) = postcard::take_from_bytes::<Vec<ReportedEnvoy>>(body) else {
             return false;
         };
-        let entries: Vec<EntryReport> = postcard::from_bytes(rest).unwrap_or_default();
-        for (envoy, entry) in envoys.iter_mut().zip(entries) {
+        let Ok((entries, rest)) = postcard::take_from_bytes::<Vec<ReportedEntry>>(rest) else {
+            return false;
+        };
+        for (envoy, (entry, _)) in envoys.iter_mut().zip(entries) {
             envoy.entry = entry;
+        }
+        // 0.7.0 sends none.
+        let releases: Vec<Option<FilterRelease>> = postcard::from_bytes(rest).unwrap_or_default();
+        for (envoy, release) in envoys.iter_mut().zip(releases) {
+            envoy.release = release;
         }
         let report = Report {
             envoys,
@@ -159,6 +175,7 @@ impl ReportedEnvoy {
             format: envoy.format,
             xds: envoy.xds,
             entry: envoy.entry,
+            release: envoy.release,
         }
     }
 
@@ -184,6 +201,7 @@ impl ReportedEnvoy {
             predecessor: self.predecessor.clone(),
             xds: self.xds.clone(),
             entry: self.entry.clone(),
+            release: self.release.clone(),
             format: self.format,
             confirmed: self.confirmed,
             ..Envoy::new(EnvoyId { name, instance }, now)

@@ -20,17 +20,12 @@ const LONGEST_CRASH: usize = 8192;
 /// What the polls of an Envoy say of its filter entry.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub(crate) struct EntryReport {
-    /// Whether cluster specifiers or twin routes follow its decisions, instead of `cluster_header`.
+    /// Whether cluster specifiers or a mesh's routes follow its decisions. They do not over xDS.
     pub routes_by_match: bool,
     /// The number of its workers whose filter has crashed. Their requests take the original routes.
     pub crashed_workers: u32,
     /// The clusters of those routes, while a worker has crashed. `null` when they are not known.
     pub bypass_clusters: Option<Vec<String>>,
-    /// Whether its filter is older than audiences, and so rejects a policy that has some.
-    pub predates_audiences: bool,
-    /// Whether its filter is older than `bind`, and so rejects a policy that has it.
-    #[serde(default)]
-    pub predates_bindings: bool,
 }
 
 impl EntryReport {
@@ -45,8 +40,6 @@ impl EntryReport {
                 .is_some_and(|it| it == "match"),
             crashed_workers,
             bypass_clusters: (crashed_workers > 0 && clusters != ["*"]).then_some(clusters),
-            predates_audiences: !headers.contains_key("x-ombre-audiences"),
-            predates_bindings: !headers.contains_key("x-ombre-bindings"),
         }
     }
 }
@@ -68,37 +61,12 @@ impl Envoy {
 impl Envoys {
     /// The path rewrites of a policy, if an Envoy that serves cannot follow them.
     pub(crate) fn refused_rewrites(&self, policy: &Policy) -> Vec<Problem> {
-        self.refused(policy, Policy::rewrites_refused_by, |envoy| {
-            envoy.entry.routes_by_match
-        })
-    }
-
-    /// The services that the filter of an Envoy that serves is too old for.
-    pub(crate) fn too_new(&self, policy: &Policy) -> Vec<Problem> {
-        let audiences = self.refused(policy, Policy::audiences_refused_by, |envoy| {
-            envoy.entry.predates_audiences
-        });
-        let bindings = self.refused(policy, Policy::bindings_refused_by, |envoy| {
-            envoy.entry.predates_bindings
-        });
-        let chains = self.refused(policy, Policy::chains_refused_by, |envoy| {
-            envoy.predates_chains
-        });
-        let life_cycles = self.refused(policy, Policy::life_cycles_refused_by, |envoy| {
-            envoy.predates_members
-        });
-        let route_apis = self.refused(policy, Policy::route_apis_refused_by, |envoy| {
-            envoy.predates_route_apis
-        });
-        [
-            audiences,
-            bindings,
-            chains,
-            life_cycles,
-            route_apis,
-            self.hidden_members(policy),
-        ]
-        .concat()
+        // Most policies have none, and listing the Envoys copies all of them.
+        if policy.rewrites_refused_by("").is_empty() {
+            return Vec::new();
+        }
+        let refusing = self.live().into_iter().find(|it| it.entry.routes_by_match);
+        refusing.map_or_else(Vec::new, |it| policy.rewrites_refused_by(&it.id.name))
     }
 
     /// Notes the services that the Envoy of a poll may have.
@@ -110,7 +78,8 @@ impl Envoys {
         }
     }
 
-    fn hidden_members(&self, policy: &Policy) -> Vec<Problem> {
+    /// The members that an Envoy that serves may not have, although it has their front.
+    pub(crate) fn hidden_members(&self, policy: &Policy) -> Vec<Problem> {
         if policy
             .services()
             .all(|(name, _)| policy.front_of(name).is_none())
@@ -123,20 +92,6 @@ impl Envoys {
             (!problems.is_empty()).then_some(problems)
         });
         problems.take(1).flatten().collect()
-    }
-
-    fn refused(
-        &self,
-        policy: &Policy,
-        problems: fn(&Policy, &str) -> Vec<Problem>,
-        refuses: fn(&Envoy) -> bool,
-    ) -> Vec<Problem> {
-        // Most policies have nothing to refuse, and listing the Envoys copies all of them.
-        if problems(policy, "").is_empty() {
-            return Vec::new();
-        }
-        let refusing = self.live().into_iter().find(refuses);
-        refusing.map_or_else(Vec::new, |it| problems(policy, &it.id.name))
     }
 }
 
@@ -151,7 +106,7 @@ pub(crate) struct FilterCheck<C> {
 impl<C: PolicyCheck> PolicyCheck for FilterCheck<C> {
     async fn check(&self, policy: &Policy) -> Result<(), Problems> {
         let mut problems = self.envoys.refused_rewrites(policy);
-        problems.extend(self.envoys.too_new(policy));
+        problems.extend(self.envoys.hidden_members(policy));
         if let Err(found) = self.and.check(policy).await {
             problems.extend(found.iter().cloned());
         }

@@ -6,7 +6,7 @@ use axum::http::HeaderMap;
 use ombre_plan::document::Revision;
 
 use super::envoy_id::{LONGEST_NAME, text};
-use super::{EntryReport, Envoy, Revisions};
+use super::{EntryReport, Envoy, FilterRelease, Revisions};
 
 const LONGEST_SWITCHES: usize = 1024;
 
@@ -30,9 +30,7 @@ impl Envoy {
         self.rejected = header("x-ombre-rejected").and_then(|text| text.parse().ok());
         self.switches = text(headers, "x-ombre-switches", LONGEST_SWITCHES).map(str::to_owned);
         self.entry = EntryReport::of(headers);
-        self.predates_chains = !headers.contains_key("x-ombre-chains");
-        self.predates_members = !headers.contains_key("x-ombre-members");
-        self.predates_route_apis = !headers.contains_key("x-ombre-route-apis");
+        self.release = FilterRelease::of(headers);
         if let Some(instance) = header("x-ombre-predecessor") {
             self.predecessor = Some(instance.to_owned());
         }

@@ -105,8 +105,6 @@ impl PolicySource for ReleaseSource {
         if !term.contradicted.is_empty() {
             desired = term.desired(&status, term.contradicted.clone()).await?;
         }
-        self.publisher
-            .know_hosts(|hosts| hosts.paired = Arc::new(desired.paired()));
         let objects = term.objects.clone();
         let reconciled = Reconciled {
             desired,

@@ -37,8 +37,6 @@ pub(crate) struct KnownHosts {
     pub(crate) overflows: BTreeMap<u32, Moment>,
     /// By service, a larger share that an operator has asked for.
     pub(crate) requested: BTreeMap<String, Share>,
-    /// The services whose versions are the two `deployments` of a Release.
-    pub(crate) paired: Arc<BTreeSet<String>>,
 }
 
 /// What the objects of a mesh show. Empty without a mesh.

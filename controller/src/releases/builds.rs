@@ -361,7 +361,7 @@ impl Engine {
         let is_freed = is_release && after.serial().is_none();
         if !is_freed && !matches!(intent, Intent::Stable { .. }) {
             match self.check_build(&compiled, (&slots, &after), signed) {
-                // Clients of 5e5d1f5 do not expect these waits.
+                // A client that has not asked to wait does not expect these waits.
                 Err(BuildError::Kept(..) | BuildError::Absent(..))
                     if !signed.can_wait && !slots.has_watch() => {}
                 checked => checked?,

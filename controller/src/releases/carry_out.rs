@@ -202,7 +202,6 @@ impl Engine {
         runtime: &Runtime,
     ) -> Option<(StoredRelease, Vec<NewEntry>)> {
         let known = MoveContext {
-            has_deployments: self.publisher.hosts().paired.contains(&proposal.service),
             member: self.fleet.member(&proposal.service),
             last: &runtime.last_move,
             now: self.now(),

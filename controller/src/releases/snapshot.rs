@@ -273,7 +273,6 @@ impl Engine {
                 capacity: self.fleet.capacity(service, member),
                 ..self.outside(blackout)
             },
-            has_deployments: self.publisher.hosts().paired.contains(service),
             guardrail_problems,
         };
         let mut view = ServiceView::of(service, member, runtime, &around);

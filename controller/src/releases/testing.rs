@@ -143,7 +143,6 @@ impl Story {
         runtime.last_move = self.last.clone();
         let unseen = ["edge-9".to_owned()];
         let around = Surroundings {
-            has_deployments: false,
             harmful_group: None,
             awaited_peers: Vec::new(),
             fault: None,
@@ -188,7 +187,6 @@ impl Story {
     fn tell(&mut self, proposals: Vec<ombre_release::fleet::Proposal>) {
         for proposal in proposals {
             let known = MoveContext {
-                has_deployments: false,
                 member: self.fleet.member("shop"),
                 last: &self.last,
                 now: self.now,

@@ -8,17 +8,16 @@ mod selection;
 use ombre_language::load::{SourceFile, load_text};
 use ombre_language::problem::Problems;
 
-use crate::changes::{Changes, Goal, Kind, obstacle};
+use crate::changes::Changes;
 use crate::configuration::Configuration;
 use crate::edits::Edit;
-use crate::installation::{Form, Installation};
+use crate::installation::Installation;
 use crate::model::{Model, Setup};
 use crate::policy::FirstPolicy;
 use crate::references;
 use crate::removal::{self, RemovalError};
 use crate::services::{Discovery, VersionsError};
 
-use crate::twins::differences;
 pub use existing::Existing;
 pub use outputs::Output;
 pub use selection::Selection;
@@ -29,8 +28,6 @@ pub struct Adoption<'c> {
     after: Configuration,
     /// The first policy, if there was none.
     pub first_policy: Option<String>,
-    /// The policy files that gain `bind`.
-    pub edited_policies: Vec<SourceFile>,
     /// The routes that stay Envoy's own.
     pub left: Vec<String>,
     /// What the operator should know.
@@ -49,7 +46,7 @@ pub enum Refusal {
     /// A route has no single stable cluster.
     #[error(transparent)]
     Removal(#[from] RemovalError),
-    /// There is nothing to convert or to remove.
+    /// There is nothing to remove.
     #[error(
         "the configuration does not have ombre: name the one that Envoy runs, such as `ombre-envoy.yaml`"
     )]
@@ -62,19 +59,6 @@ pub enum Refusal {
         "the routes of {0} are not in the configuration: use --envoy-admin, or name a bootstrap that has them"
     )]
     Unread(String),
-    /// Only `cluster_header` lets the filter rewrite paths.
-    #[error(
-        "{0} has a `rewrite` in the policy, which needs `cluster_header`: move it to Envoy's route first"
-    )]
-    Rewrite(String),
-    /// One route cannot do what the twins do.
-    #[error("{place} cannot become one route: {reason}")]
-    Twins {
-        /// The route.
-        place: String,
-        /// What it has, and the fix.
-        reason: String,
-    },
 }
 
 impl<'c> Adoption<'c> {
@@ -88,7 +72,7 @@ impl<'c> Adoption<'c> {
         versions: &[Vec<String>],
     ) -> Result<Self, Refusal> {
         let model = Model::of(configuration);
-        let discovery = Discovery::of(&model, installation.form, versions)?;
+        let discovery = Discovery::of(&model, versions)?;
         let text =
             FirstPolicy::text(&model, &discovery.services, &[], &[]).map_err(Refusal::Policy)?;
         let policy = load_text(&text).map_err(Refusal::Policy)?.policy;
@@ -115,7 +99,7 @@ impl<'c> Adoption<'c> {
         let model = Model::of(configuration);
         let (targets, notes) = existing.targets(&model);
         let policy = (&targets[..], &existing.apis[..]);
-        let changes = Changes::toward(Goal::Update, &model, policy, installation);
+        let changes = Changes::toward(&model, policy, installation);
         let mut adoption = Self::changed(configuration, changes);
         adoption.notes.extend(notes);
         for target in &targets {
@@ -124,50 +108,6 @@ impl<'c> Adoption<'c> {
                 .extend(references::to_slots(configuration, &model, target));
         }
         adoption
-    }
-
-    /// Replaces twins and `cluster_header` by cluster specifiers, and binds the services for which that moves no request.
-    ///
-    /// # Errors
-    /// When one route cannot do what the set-up does.
-    pub fn convert(
-        configuration: &'c Configuration,
-        installation: &Installation,
-        existing: &Existing<'_>,
-    ) -> Result<Self, Refusal> {
-        let model = Model::of(configuration);
-        check_ownership(&model, Some(existing))?;
-        check_twins(&model)?;
-        let (mut targets, mut notes) = existing.targets(&model);
-        let edited_policies = existing.bind(&model, &mut targets, &mut notes);
-        let is_done = model.managers.iter().all(|manager| {
-            manager
-                .setup()
-                .is_none_or(|setup| setup == Setup::Specifier)
-        });
-        let goal = if is_done && edited_policies.is_empty() {
-            Goal::Update
-        } else {
-            Goal::Convert
-        };
-        let installation = Installation {
-            form: Form::Specifier,
-            ..installation.clone()
-        };
-        let mut adoption = Self::changed(
-            configuration,
-            Changes::toward(goal, &model, (&targets, &existing.apis), &installation),
-        );
-        if model
-            .own_filters()
-            .any(|filter| filter.kind == "dynamic_modules")
-        {
-            notes
-                .push("install the `libombre.so` of this release before Envoy restarts".to_owned());
-        }
-        adoption.notes.extend(notes);
-        adoption.edited_policies = edited_policies;
-        Ok(adoption)
     }
 
     /// Takes ombre out. Without a policy, routes lead to their fallbacks.
@@ -179,7 +119,7 @@ impl<'c> Adoption<'c> {
         existing: Option<&Existing<'_>>,
     ) -> Result<Self, Refusal> {
         let model = Model::of(configuration);
-        check_ownership(&model, existing)?;
+        check_ownership(&model)?;
         let targets = existing.map(Existing::served_today).unwrap_or_default();
         let apis = existing.map(Existing::apis_today).unwrap_or_default();
         let edits = removal::edits(&model, (&targets, &apis))?;
@@ -205,10 +145,7 @@ impl<'c> Adoption<'c> {
     fn changed(before: &'c Configuration, changes: Changes) -> Self {
         let mut adoption =
             Self::edited(before, changes.list.iter().flat_map(|change| &change.edits));
-        let open = changes
-            .list
-            .iter()
-            .filter(|change| !change.has_edit() && change.kind != Kind::Conversion);
+        let open = changes.list.iter().filter(|change| !change.has_edit());
         adoption.notes.extend(
             changes
                 .notes
@@ -228,7 +165,6 @@ impl<'c> Adoption<'c> {
             before,
             after,
             first_policy: None,
-            edited_policies: Vec::new(),
             left: Vec::new(),
             notes: Vec::from_iter(is_redacted.then(|| redacted.to_owned())),
         }
@@ -236,7 +172,7 @@ impl<'c> Adoption<'c> {
 }
 
 /// Checks that the configuration has all that ombre does to its requests.
-fn check_ownership(model: &Model<'_>, existing: Option<&Existing<'_>>) -> Result<(), Refusal> {
+fn check_ownership(model: &Model<'_>) -> Result<(), Refusal> {
     if !model.has_ombre() {
         return Err(Refusal::NoOmbre);
     }
@@ -253,43 +189,12 @@ fn check_ownership(model: &Model<'_>, existing: Option<&Existing<'_>>) -> Result
         return Err(Refusal::Discovered("the configuration".to_owned()));
     }
     for manager in &model.managers {
-        let rewriting = existing.and_then(Existing::rewriting);
-        match (manager.setup(), rewriting) {
-            (Some(Setup::Xds), _) => return Err(Refusal::Discovered(manager.place.clone())),
-            (Some(_), _) if manager.table.is_none() => {
+        match manager.setup() {
+            Some(Setup::Xds) => return Err(Refusal::Discovered(manager.place.clone())),
+            Some(Setup::Specifier) if manager.table.is_none() => {
                 return Err(Refusal::Unread(manager.place.clone()));
             }
-            (Some(Setup::ClusterHeader), Some(service)) => {
-                return Err(Refusal::Rewrite(service.to_owned()));
-            }
             _ => {}
-        }
-    }
-    Ok(())
-}
-
-fn check_twins(model: &Model<'_>) -> Result<(), Refusal> {
-    for table in &model.tables {
-        for (host, route) in table.routes() {
-            let reason = route.twins.iter().find_map(|twin| {
-                let fields = Vec::from_iter(differences(route, twin)).join("`, `");
-                let (service, cluster) = twin.key.map_or((None, None), |[_, service, cluster]| (Some(service), Some(cluster)));
-                if !fields.is_empty() {
-                    Some(format!("a twin differs from it in `{fields}`: make them equal"))
-                } else if twin.action.destinations().iter().any(|to| to.settings.is_some()) {
-                    Some("a twin has settings for its cluster: move them to the route or to the cluster".to_owned())
-                } else if !twin.action.split().into_keys().eq(cluster) {
-                    Some("a twin leads to another cluster than it matches: correct it".to_owned())
-                } else if service != route.twinned_service() {
-                    Some("its twins are for several services: give each service a route of its own".to_owned())
-                } else {
-                    obstacle(route, Form::Specifier).map(str::to_owned)
-                }
-            });
-            if let Some(reason) = reason {
-                let place = table.place_of(host, route);
-                return Err(Refusal::Twins { place, reason });
-            }
         }
     }
     Ok(())

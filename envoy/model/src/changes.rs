@@ -5,7 +5,6 @@ mod filters;
 mod rescues;
 mod routes;
 mod specifiers;
-mod twin_routes;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -17,7 +16,7 @@ use serde_json::json;
 
 use crate::document::Part;
 use crate::edits::Edit;
-use crate::installation::{Form, Installation, add_last_known};
+use crate::installation::{Installation, add_last_known};
 use crate::marks::apis_of;
 use crate::model::{Manager, Model, Setup, Table};
 use crate::placement::edited_match;
@@ -57,18 +56,14 @@ pub(crate) enum Kind {
     Route,
     /// A route that has to stay Envoy's own does not switch the filter off.
     Exemption,
-    /// A version has no key in a specifier, or no twin.
+    /// A version has no key in a specifier.
     MissingVersion,
     /// A version's cluster does not exist. There is no edit.
     MissingCluster,
-    /// A key or a twin serves no version.
+    /// A key serves no version.
     StaleVersion,
     /// A fallback is not the stable cluster.
     Fallback,
-    /// A twin differs from its route.
-    TwinDiffers,
-    /// A twin has other rewrites than its route, perhaps on purpose. There is no edit.
-    TwinRewrites,
     /// Upstreams get the secret.
     SecretForwarded,
     /// A filter chain lacks the filter.
@@ -85,19 +80,10 @@ pub(crate) enum Kind {
     MissingController,
     /// A starting Envoy cannot read the last policy while the controller is down.
     LastKnown,
-    /// A part of another set-up, which only `--convert` removes.
-    Conversion,
     /// `degrade.rescue` lacks a cluster or a key.
     Rescue,
     /// A cluster or a key serves no rescue.
     StaleRescue,
-}
-
-/// Whether the set-up of a listener stays.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Goal {
-    Update,
-    Convert,
 }
 
 /// The state of one comparison.
@@ -107,7 +93,6 @@ struct Comparison<'c, 'v> {
     /// Empty if the policy is not known.
     apis: &'c [ServiceApis],
     installation: &'c Installation,
-    goal: Goal,
     /// For each service without an adopted route: the weights that its policy takes over, if a route has any.
     new: BTreeMap<&'c str, Option<Split<'v>>>,
     /// The fallback clusters of all adopted routes.
@@ -117,10 +102,9 @@ struct Comparison<'c, 'v> {
     changes: Changes,
 }
 
-/// A route table, and how its routes follow the filter.
+/// A route table, and the secret of its filter.
 struct Scope<'c, 'v> {
     table: &'c Table<'v>,
-    form: Form,
     secret: &'c str,
 }
 
@@ -138,11 +122,10 @@ impl fmt::Display for Change {
 }
 
 impl Changes {
-    /// Compares a configuration with the services of a policy and the marks of their routes. Listeners that route by `cluster_header` or come from the
+    /// Compares a configuration with the services of a policy and the marks of their routes. Listeners that come from the
     /// controller have no changes.
     pub(crate) fn of(model: &Model<'_>, targets: &[Target], apis: &[ServiceApis]) -> Self {
         Self::toward(
-            Goal::Update,
             model,
             (&without_members(targets.to_vec()), apis),
             &Installation::default().keeping(model),
@@ -150,7 +133,6 @@ impl Changes {
     }
 
     pub(crate) fn toward(
-        goal: Goal,
         model: &Model<'_>,
         (targets, apis): (&[Target], &[ServiceApis]),
         installation: &Installation,
@@ -160,7 +142,6 @@ impl Changes {
             targets,
             apis,
             installation,
-            goal,
             new: BTreeMap::new(),
             originals: BTreeSet::new(),
             rescues: BTreeSet::new(),
@@ -179,9 +160,7 @@ impl Changes {
         let adopted = Vec::from_iter(scopes.iter().filter(|scope| comparison.routes(scope)));
         for scope in &adopted {
             comparison.strip_secret(scope.table);
-            if scope.form == Form::Specifier {
-                comparison.keep_retries(scope.table);
-            }
+            comparison.keep_retries(scope.table);
         }
         comparison.filters(&scopes, &adopted);
         comparison.controller();
@@ -219,22 +198,17 @@ impl<'c, 'v> Comparison<'c, 'v> {
     }
 
     fn find_new(&mut self) {
-        let (mut followed, mut has_shared) = (BTreeSet::new(), false);
+        let mut followed = BTreeSet::new();
         for table in &self.model.tables {
             let served = table
                 .specifiers
                 .iter()
                 .flat_map(|specifier| self.served(specifier));
             followed.extend(served.map(|target| target.name.as_str()));
-            for (_, route) in table.routes() {
-                followed.extend(route.twinned_service());
-                has_shared |= matches!(route.action, Action::ClusterHeader)
-                    || route.twins.iter().any(|twin| twin.key.is_none());
-            }
         }
-        let splits = weighted_splits(self.model, self.installation.form);
+        let splits = weighted_splits(self.model);
         for target in self.targets {
-            let is_followed = has_shared || followed.contains(target.name.as_str());
+            let is_followed = followed.contains(target.name.as_str());
             let leading = splits
                 .iter()
                 .filter(|split| !self.mixes_apis(target, split))
@@ -244,43 +218,17 @@ impl<'c, 'v> Comparison<'c, 'v> {
         }
     }
 
-    fn scope(&mut self, table: &'c Table<'v>) -> Option<Scope<'c, 'v>> {
+    fn scope(&self, table: &'c Table<'v>) -> Option<Scope<'c, 'v>> {
         let manager = self
             .model
             .managers_of(table)
             .find(|manager| manager.ombre().is_some());
-        let has_specifier = table
-            .routes()
-            .any(|(_, route)| table.specifier_of(route).is_some());
-        let has_twins = table
-            .routes()
-            .any(|(_, route)| route.twinned_service().is_some());
-        let form = match manager.and_then(Manager::setup) {
-            Some(Setup::Xds) => return None,
-            _ if self.goal == Goal::Convert => Form::Specifier,
-            _ if has_specifier != has_twins => {
-                if has_twins {
-                    Form::Twins
-                } else {
-                    Form::Specifier
-                }
-            }
-            Some(Setup::Specifier) => Form::Specifier,
-            Some(Setup::Twins) => Form::Twins,
-            Some(Setup::ClusterHeader) => {
-                let note = format!(
-                    "{} routes by `cluster_header`, and is unchanged: --convert gives it cluster specifiers",
-                    table.place
-                );
-                self.changes.notes.push(note);
-                return None;
-            }
-            None => self.installation.form,
-        };
+        if manager.and_then(Manager::setup) == Some(Setup::Xds) {
+            return None;
+        }
         let secret = manager.and_then(|manager| manager.ombre()?.secret());
         Some(Scope {
             table,
-            form,
             secret: secret.unwrap_or(&self.installation.secret),
         })
     }
@@ -292,10 +240,9 @@ impl<'c, 'v> Comparison<'c, 'v> {
                 .contains(&ROUTE_HEADER)
         };
         let is_stripped = strips(&table.part)
-            || table.routes().all(|(host, route)| {
-                strips(&host.part)
-                    || strips(&route.part) && route.twins.iter().all(|twin| strips(&twin.part))
-            });
+            || table
+                .routes()
+                .all(|(host, route)| strips(&host.part) || strips(&route.part));
         if !is_stripped {
             let edit = Edit::append(
                 &table.part,
@@ -377,48 +324,22 @@ pub(crate) fn table_obstacle(model: &Model<'_>, table: &Table<'_>) -> Option<Str
     ))
 }
 
-/// Why a route cannot be adopted in this form.
-pub(crate) fn obstacle(route: &Route<'_>, form: Form) -> Option<&'static str> {
-    let has_settings = route
-        .action
-        .destinations()
-        .iter()
-        .any(|to| to.settings.is_some());
-    route.obstacle.or(match form {
-        Form::Specifier if has_settings => {
-            Some("its weighted clusters have settings of their own, which only --twins keeps")
-        }
-        Form::Twins if route.part.has("@type") => {
-            Some("a single route of a `matcher` cannot have twins")
-        }
-        Form::Twins if route.part.has("match.runtime_fraction") => Some(
-            "its `runtime_fraction` is not a fixed split with an otherwise equal route after it",
-        ),
-        _ => None,
-    })
-}
-
 /// The routes that lead to clusters by name, and that can be adopted.
-pub(crate) fn adoptable<'m, 'v>(
-    model: &'m Model<'v>,
-    form: Form,
-) -> impl Iterator<Item = &'m Route<'v>> {
+pub(crate) fn adoptable<'m, 'v>(model: &'m Model<'v>) -> impl Iterator<Item = &'m Route<'v>> {
     let tables = model
         .tables
         .iter()
         .filter(|table| table_obstacle(model, table).is_none());
     let routes = tables.flat_map(|table| table.routes().map(|(_, route)| route));
-    routes.filter(move |route| {
-        matches!(route.action, Action::Forward(_))
-            && !route.is_exempt
-            && obstacle(route, form).is_none()
+    routes.filter(|route| {
+        matches!(route.action, Action::Forward(_)) && !route.is_exempt && route.obstacle.is_none()
     })
 }
 
 /// The splits over several clusters. Those that routes without conditions have come first, and then the most common.
-pub(crate) fn weighted_splits<'v>(model: &Model<'v>, form: Form) -> Vec<Split<'v>> {
+pub(crate) fn weighted_splits<'v>(model: &Model<'v>) -> Vec<Split<'v>> {
     let mut counts = BTreeMap::<Split<'v>, [isize; 3]>::new();
-    for (at, route) in (0..).zip(adoptable(model, form)) {
+    for (at, route) in (0..).zip(adoptable(model)) {
         let [plain, all, _] = counts.entry(route.action.split()).or_insert([0, 0, at]);
         *plain -= isize::from(!route.is_conditional);
         *all -= 1;

@@ -2,7 +2,6 @@
 //! make, and the faults that `init` cannot see or fix. No sentence has the secret.
 
 mod audiences;
-mod cluster_header;
 mod fallbacks;
 mod module;
 mod notes;
@@ -18,14 +17,12 @@ use serde_json::Value;
 
 use crate::changes::{Changes, Kind};
 use crate::configuration::Configuration;
-
 use crate::filters::{Delivery, Ombre};
-use crate::installation::Installation;
 use crate::marks::{self, Audience, clusters_of};
 use crate::model::{Manager, Model, Setup, Table};
+use crate::removed_setup::RemovedSetup;
 use crate::target::Target;
 use crate::{bypass, references, requirements};
-use cluster_header::EARLY;
 pub use notes::Notes;
 pub use summary::Summary;
 
@@ -132,6 +129,10 @@ impl Findings {
             Evidence::Statistics => true,
         };
         found.faults.extend(requirements::outdated(dump));
+        if let Some(removed) = RemovedSetup::find(&model) {
+            found.fault(removed.to_string());
+            return found;
+        }
         found.notes.extend(requirements::hazards(&model));
         found.check_delivery(&model);
         for manager in &model.managers {
@@ -148,9 +149,6 @@ impl Findings {
             ));
         }
         let summary = Summary::of(&model);
-        found
-            .faults
-            .extend(summary.unknown_defaults(&known.serving));
         // With a policy, these are among the changes.
         if known.services.is_empty() {
             summary.unsafe_rescues().for_each(|text| found.fault(text));
@@ -181,66 +179,44 @@ impl Findings {
         let has = |delivery| filters.iter().any(|ombre| ombre.delivery == delivery);
         let (controller, is_served) = (model.controller_name(), is_served(model));
         if filters.is_empty() && !is_served {
-            let text = "no listener has the filter `ombre.wasm` with the `root_id` worker, or the module with the `filter_name` ombre_worker";
-            self.fault(match model.poller {
-                Some(_) => eight_places(5, text),
-                None => "no listener has the filter `ombre.wasm` or the module: `ombre init --envoy-config` adds it".to_owned(),
-            });
+            self.fault(
+                "no listener has the filter `ombre.wasm` or the module: `ombre init --envoy-config` adds it",
+            );
         }
         if has(Delivery::Poller) && model.poller.is_none() {
-            self.fault(eight_places(
-                2,
-                "the poller is missing: the filter gets no policy",
-            ));
+            self.fault(
+                "the module's poller is missing, so the filter gets no policy: `ombre init --filter module` adds it",
+            );
         }
         // A filter entry draws a name for itself.
         let needs_node = has(Delivery::Poller) || model.poller.is_some() || is_served;
         if needs_node && model.bootstrap.text("node.id").is_none_or(str::is_empty) {
-            self.fault(eight_places(
-                1,
-                "`node.id` is missing: releases do not wait for this Envoy",
-            ));
+            self.fault(
+                "`node.id` is missing, so releases do not wait for this Envoy: set a unique one",
+            );
         }
         let polls = model.poller.is_some() || has(Delivery::Entry);
         if polls && model.controller().is_none() {
-            let text = format!("the cluster `{controller}` is missing");
-            self.fault(match model.poller {
-                Some(_) => eight_places(7, &text),
-                None => format!("{text}: `ombre init --envoy-config` adds it"),
-            });
+            self.fault(format!(
+                "the cluster `{controller}` is missing: `ombre init --envoy-config` adds it"
+            ));
         }
     }
 
     fn check_manager(&mut self, model: &Model<'_>, manager: &Manager<'_>, known: &Known) {
-        let (setup, table) = (manager.setup(), model.table_of(manager));
-        match setup {
-            None | Some(Setup::Xds) => return,
-            Some(Setup::ClusterHeader) => cluster_header::check(model, manager, known, self),
-            Some(Setup::Specifier | Setup::Twins) => {
-                if table.is_some_and(|table| {
-                    !table.routes().any(|(_, route)| table.follows_filter(route))
-                }) {
-                    self.fault(format!(
-                        "no route has twins or ombre's cluster specifier in {}: Envoy ignores the filter's routing decisions until `ombre init --envoy-config` adds them",
-                        manager.place
-                    ));
-                }
-            }
+        if manager.setup() != Some(Setup::Specifier) {
+            return;
         }
-        if manager.ombre().and_then(Ombre::secret) == Some(EXAMPLE_SECRET) {
-            self.fault("the filter has the `secret` of the example: replace it, also in the cluster specifiers or twin routes");
-        }
-        let is_guarded = setup == Some(Setup::ClusterHeader)
-            && manager
-                .ombre()
-                .is_some_and(|ombre| ombre.delivery == Delivery::Poller);
-        if !is_guarded
-            && table.map_or(0, cluster_header::routes_by_header) > 0
-            && !cluster_header::removes_forged(manager)
+        let table = model.table_of(manager);
+        if table.is_some_and(|table| !table.routes().any(|(_, route)| table.follows_filter(route)))
         {
             self.fault(format!(
-                "with `cluster_header`, clients can name any cluster while the filter is down: {EARLY}"
+                "no route has ombre's cluster specifier in {}: Envoy ignores the filter's routing decisions until `ombre init --envoy-config` adds it",
+                manager.place
             ));
+        }
+        if manager.ombre().and_then(Ombre::secret) == Some(EXAMPLE_SECRET) {
+            self.fault("the filter has the `secret` of the example: replace it, also in the cluster specifiers");
         }
         let services = known.services.iter();
         let services = Vec::from_iter(
@@ -252,13 +228,8 @@ impl Findings {
             .find(|service| service.reads_tag && !manager.removes_tag())
         {
             let name = &service.target.name;
-            let fix = if setup == Some(Setup::ClusterHeader) {
-                EARLY
-            } else {
-                "run `ombre init` again, and restart Envoy"
-            };
             self.fault(format!(
-                "{name} has the color source `tag`, and clients can set `x-traffic-tag`: {fix}"
+                "{name} has the color source `tag`, and clients can set `x-traffic-tag`: run `ombre init` again, and restart Envoy"
             ));
         }
         audiences::check(manager, &services, self);
@@ -274,14 +245,10 @@ impl Findings {
         if targets.is_empty() {
             targets = fallbacks::implied_targets(model);
         }
-        let form = Installation::default().keeping(model).form;
-        self.faults
-            .extend(marks::errors(model, (&targets, apis), form));
+        self.faults.extend(marks::errors(model, (&targets, apis)));
         self.notes
             .extend(marks::notes(model, (&targets, apis), Audience::Doctor));
         self.notes.extend(bypass::costs(model, apis));
-        // Earlier releases let the operator choose the routes of a service, and the filter's position.
-        let is_strict = has_specifier(model) || targets.iter().any(Target::is_bound);
         let mut changes = Changes::of(model, &targets, apis).list;
         let removals = removals::all(model, known);
         for removal in &removals {
@@ -295,23 +262,19 @@ impl Findings {
         for change in changes {
             let is_fault = match change.kind {
                 // These have checks of their own, which know more.
-                Kind::Fallback | Kind::LastKnown | Kind::MissingController | Kind::Conversion => {
-                    continue;
-                }
+                Kind::Fallback | Kind::LastKnown | Kind::MissingController => continue,
                 Kind::StaleRescue if known.services.is_empty() => continue,
                 Kind::Rescue
                 | Kind::MissingVersion
                 | Kind::MissingCluster
                 | Kind::MissingSelection
-                | Kind::TwinDiffers
                 | Kind::SecretForwarded
-                | Kind::FilterSettings => true,
-                Kind::Route | Kind::Exemption | Kind::MissingFilter | Kind::FilterTooLate => {
-                    is_strict
-                }
-                Kind::StaleVersion | Kind::StaleRescue | Kind::TwinRewrites | Kind::FilterEarly => {
-                    false
-                }
+                | Kind::FilterSettings
+                | Kind::Route
+                | Kind::Exemption
+                | Kind::MissingFilter
+                | Kind::FilterTooLate => true,
+                Kind::StaleVersion | Kind::StaleRescue | Kind::FilterEarly => false,
             };
             let fix = if change.has_edit() { FIX } else { "" };
             let list = if is_fault {
@@ -333,14 +296,6 @@ fn add(list: &mut Vec<String>, text: String) {
     }
 }
 
-fn eight_places(place: u8, text: &str) -> String {
-    format!("{text} (place [{place}] in `ombre example eight-places`)")
-}
-
-fn has_specifier(model: &Model<'_>) -> bool {
-    model.has_setup(Setup::Specifier)
-}
-
 /// Whether the controller sends the listeners. They may not have arrived yet.
 fn is_served(model: &Model<'_>) -> bool {
     model.clusters.contains_key(OWN_CLUSTER)
@@ -352,7 +307,6 @@ fn may_serve(table: &Table<'_>, target: &Target) -> bool {
         || table
             .routes()
             .any(|(_, it)| clusters_of(table, it).any(|cluster| target.has(cluster)))
-        || cluster_header::routes_by_header(table) > 0
 }
 
 /// The module cannot report outcomes on Envoy 1.38.

@@ -1,5 +1,8 @@
 //! Finds the routes that an earlier run of `ombre init` adopted, and that a new result leaves to Envoy.
 
+use std::mem;
+
+use ombre_plan::routing::ROUTE_HEADER;
 use serde_json::{Map, Value};
 
 use crate::api_version::ApiVersion;
@@ -68,16 +71,27 @@ fn summaries(configuration: &Configuration) -> Vec<RouteSummary<'_>> {
     let mut found = Vec::new();
     for table in &model.tables {
         let is_blocked = table_obstacle(&model, table).is_some();
+        let mut follows_twin = false;
         for (host, route) in table
             .routes()
             .filter(|(_, it)| !matches!(it.action, Action::Answer))
         {
+            // In an output of 0.7.0, a route is adopted if it follows its twin, which matches the filter's header.
+            let headers = route.part.items("match.headers");
+            if headers
+                .iter()
+                .any(|it| it.text("name") == Some(ROUTE_HEADER))
+            {
+                follows_twin = true;
+                continue;
+            }
+            let has_twin = mem::take(&mut follows_twin);
             let matched = route.part.get("match").map(|it| it.without(&[]));
             found.push(RouteSummary {
                 place: table.place_of(host, route),
                 identity: (table.place.clone(), host.domains.clone(), matched),
                 clusters: clusters_of(table, route).collect(),
-                is_adopted: table.follows_filter(route) && !route.is_exempt,
+                is_adopted: (has_twin || table.follows_filter(route)) && !route.is_exempt,
                 is_blocked,
             });
         }

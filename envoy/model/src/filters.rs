@@ -8,6 +8,8 @@ use crate::document::Part;
 
 /// The name of the RBAC filter without rules that makes Envoy select the route.
 pub(crate) const SELECT_ROUTE: &str = "select_route";
+/// The name of the filter that `init` adds to count the statuses of gRPC calls.
+pub(crate) const GRPC_STATS: &str = "ombre_grpc_stats";
 
 /// The `http_filters` of a connection manager, or the `filters` of one of its `upgrade_configs`.
 pub struct Chain<'v> {
@@ -31,7 +33,7 @@ pub struct Filter<'v> {
     pub ombre: Option<Ombre>,
 }
 
-/// ombre's filter, or its poller.
+/// ombre's filter, or the module's poller.
 #[derive(Clone, Debug)]
 pub struct Ombre {
     /// How Envoy runs it.
@@ -53,7 +55,7 @@ pub enum Delivery {
     Discovery,
 }
 
-/// The bootstrap extension that polls the controller.
+/// The module's bootstrap extension, which polls the controller.
 pub struct Poller<'v> {
     /// Its item of `bootstrap_extensions`.
     pub part: Part<'v>,
@@ -83,11 +85,7 @@ impl<'v> Chain<'v> {
 }
 
 impl<'v> Filter<'v> {
-    pub(crate) fn of(
-        part: Part<'v>,
-        configuration: &'v Configuration,
-        poller: Option<&Poller<'v>>,
-    ) -> Self {
+    pub(crate) fn of(part: Part<'v>, configuration: &'v Configuration) -> Self {
         let name = part.text("name").unwrap_or_default();
         let is_discovered = part.has("config_discovery");
         let discovered = || configuration.discovered_filter(name)?.get("typed_config");
@@ -97,9 +95,7 @@ impl<'v> Filter<'v> {
             .map(|any| any.typed());
         let kind = kind_of(typed.as_ref().map_or(name, |(url, _)| url));
         let config = typed.map(|(_, fields)| fields);
-        let mut ombre = config
-            .as_ref()
-            .and_then(|config| Ombre::of(name, config, poller));
+        let mut ombre = config.as_ref().and_then(|config| Ombre::of(name, config));
         if is_discovered && (ombre.is_some() || name.starts_with("ombre")) {
             let found = ombre.get_or_insert_with(|| Ombre::new(FilterKind::Wasm, None));
             found.delivery = Delivery::Discovery;
@@ -143,7 +139,7 @@ impl Ombre {
         }
     }
 
-    fn of(name: &str, config: &Part<'_>, poller: Option<&Poller<'_>>) -> Option<Self> {
+    fn of(name: &str, config: &Part<'_>) -> Option<Self> {
         if config.text("filter_name") == Some("ombre_worker") {
             return Some(Self::new(
                 FilterKind::Module,
@@ -162,10 +158,7 @@ impl Ombre {
             found.delivery = Delivery::Entry;
             return is_entry.then_some(found);
         }
-        let poller_vm =
-            poller.map(|poller| poller.part.text("typed_config.config.vm_config.vm_id"));
-        let is_worker = plugin.text("root_id") == Some("worker") && poller_vm == Some(vm);
-        (is_named || has_code || is_worker).then_some(found)
+        (is_named || has_code).then_some(found)
     }
 
     /// The controller's cluster.
@@ -176,6 +169,11 @@ impl Ombre {
     /// The first part of the value of `x-ombre-route`.
     pub fn secret(&self) -> Option<&str> {
         self.settings.get("secret")?.as_str()
+    }
+
+    /// Whether Envoy Gateway has configured it, for the twins of its rules.
+    pub(crate) fn is_of_gateway(&self) -> bool {
+        self.settings.get("backend_header").is_some() && !self.has_specifier()
     }
 
     /// Whether it writes the keys of cluster specifiers.
@@ -191,14 +189,9 @@ impl<'v> Poller<'v> {
             .into_iter()
             .find_map(|part| {
                 let (_, config) = part.get("typed_config")?.typed();
-                let ombre = if config.text("extension_name") == Some("ombre_poller") {
-                    Ombre::new(FilterKind::Module, config.text("extension_config.value"))
-                } else if config.text("config.root_id") == Some("poller") {
-                    Ombre::new(FilterKind::Wasm, config.text("config.configuration.value"))
-                } else {
-                    return None;
-                };
-                Some(Self { part, ombre })
+                let is_own = config.text("extension_name") == Some("ombre_poller");
+                let ombre = Ombre::new(FilterKind::Module, config.text("extension_config.value"));
+                is_own.then_some(Self { part, ombre })
             })
     }
 }

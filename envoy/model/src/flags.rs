@@ -68,11 +68,13 @@ pub struct Flags {
     /// `--policy`.
     #[arg(skip)]
     pub policy: Vec<PathBuf>,
-    /// `--twins`.
+    /// 0.7.0 remembered this flag and the next one. They are dropped when the file is written again.
     #[arg(skip)]
+    #[serde(skip_serializing)]
     pub twins: bool,
-    /// `--convert`.
+    /// As `twins`.
     #[arg(skip)]
+    #[serde(skip_serializing)]
     pub convert: bool,
 }
 

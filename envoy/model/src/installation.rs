@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use crate::document::Part;
 use crate::edits::Edit;
 use crate::filters::{Ombre, SELECT_ROUTE};
-use crate::model::{Manager, Model, Setup};
+use crate::model::{Manager, Model};
 
 const PROTOCOL_OPTIONS: &str = "envoy.extensions.upstreams.http.v3.HttpProtocolOptions";
 const LAST_KNOWN_FILTER: &str = "ombre_last_known";
@@ -22,22 +22,10 @@ pub struct Installation {
     pub socket: String,
     /// The secret that keeps clients from choosing a cluster.
     pub secret: String,
-    /// How new routes follow the filter.
-    pub form: Form,
-}
-
-/// The set-ups that `ombre init` writes.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Form {
-    /// One route, with a cluster specifier.
-    #[default]
-    Specifier,
-    /// A twin of the route for every version.
-    Twins,
 }
 
 impl Installation {
-    /// Takes over the secret, the socket and the form that a configuration has already.
+    /// Takes over the secret and the socket that a configuration has already.
     #[must_use]
     pub fn keeping(self, model: &Model<'_>) -> Self {
         let secret = model
@@ -45,21 +33,12 @@ impl Installation {
             .iter()
             .filter_map(Manager::ombre)
             .find_map(Ombre::secret);
-        let form = model
-            .managers
-            .iter()
-            .find_map(|manager| match manager.setup()? {
-                Setup::Specifier => Some(Form::Specifier),
-                Setup::Twins => Some(Form::Twins),
-                Setup::ClusterHeader | Setup::Xds => None,
-            });
         Self {
             socket: model
                 .controller()
                 .and_then(socket_of)
                 .map_or(self.socket, str::to_owned),
             secret: secret.map_or(self.secret, str::to_owned),
-            form: form.unwrap_or(self.form),
             filter: self.filter,
         }
     }

@@ -1,4 +1,4 @@
-//! An Envoy's configuration: what it has of ombre, and how to add, update, convert and remove it.
+//! An Envoy's configuration: what it has of ombre, and how to add, update and remove it.
 //!
 //! A [`configuration::Configuration`] holds the documents, and a [`model::Model`] reads them. `changes::Changes` lists
 //! what separates the model from a policy: `ombre init` applies that list, and `ombre doctor` prints it. Nothing here
@@ -8,7 +8,6 @@ pub mod additions;
 mod adjustments;
 pub mod adoption;
 pub mod api_version;
-mod binding;
 pub mod bootstrap;
 mod bypass;
 mod canary;
@@ -30,22 +29,21 @@ pub mod placement;
 pub mod policy;
 mod references;
 mod removal;
+pub mod removed_setup;
 pub mod requirements;
 pub mod rescue;
 mod rescue_safety;
 pub mod routes;
 pub mod services;
 pub mod specifier;
+mod statistics;
 mod switches;
 pub mod target;
 #[cfg(test)]
 mod tests;
 mod text;
-mod twins;
 mod unmanaged;
 mod version_path;
 
-/// Where the filter writes the cluster of a request in the `cluster_header` set-up.
-pub const CLUSTER_HEADER: &str = "x-ombre-cluster";
 /// The usual name of the controller's cluster.
 pub const CONTROLLER: &str = "ombre_controller";

@@ -2,14 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use ombre_plan::filter_kind::FilterKind;
-
+use crate::CONTROLLER;
 use crate::configuration::{Configuration, managers};
 use crate::document::Part;
 use crate::filters::{Chain, Delivery, Filter, Ombre, Poller};
 use crate::routes::{Action, Reader, Route};
 use crate::specifier::Specifier;
-use crate::{CLUSTER_HEADER, CONTROLLER};
 
 /// What a [`Configuration`] says about HTTP.
 pub struct Model<'v> {
@@ -23,7 +21,7 @@ pub struct Model<'v> {
     pub clusters: BTreeMap<&'v str, Part<'v>>,
     /// False if a control plane may send further clusters.
     pub has_all_clusters: bool,
-    /// ombre's bootstrap extension.
+    /// The module's bootstrap extension.
     pub poller: Option<Poller<'v>>,
     /// A sentence for each listener or route that the configuration names and does not have.
     pub unread: Vec<String>,
@@ -55,6 +53,8 @@ pub struct Table<'v> {
     pub hosts: Vec<Host<'v>>,
     /// ombre's cluster specifiers.
     pub specifiers: Vec<Specifier<'v>>,
+    /// Whether it comes with the filter from a control plane, so that all its routes follow the filter.
+    is_served: bool,
 }
 
 /// A virtual host.
@@ -72,11 +72,7 @@ pub struct Host<'v> {
 pub enum Setup {
     /// Each route names a cluster specifier.
     Specifier,
-    /// Each route has a twin for every version.
-    Twins,
-    /// Routes take their cluster from `x-ombre-cluster`.
-    ClusterHeader,
-    /// The controller sends the listener and the filter.
+    /// The controller, or a mesh, sends the listener and the filter.
     Xds,
 }
 
@@ -128,7 +124,7 @@ impl<'v> Model<'v> {
                 } else {
                     format!("filter chain {number} of {name}")
                 };
-                let manager = Manager::of(part, place, configuration, model.poller.as_ref());
+                let manager = Manager::of(part, place, configuration);
                 model.managers.push(manager);
             }
         }
@@ -189,6 +185,7 @@ impl<'v> Model<'v> {
                 place,
                 hosts,
                 specifiers,
+                is_served: manager.setup() == Some(Setup::Xds),
             });
         }
     }
@@ -227,11 +224,9 @@ impl<'v> Model<'v> {
         self.has_filter() || self.controller().is_some()
     }
 
-    /// Whether its poller is that of the dynamic module.
-    pub(crate) fn has_module(&self) -> bool {
-        self.poller
-            .as_ref()
-            .is_some_and(|poller| poller.ombre.kind == FilterKind::Module)
+    /// Whether it has the poller of the dynamic module.
+    pub(crate) const fn has_module(&self) -> bool {
+        self.poller.is_some()
     }
 
     /// The path of the wasm filter.
@@ -312,17 +307,12 @@ impl<'v> Model<'v> {
 }
 
 impl<'v> Manager<'v> {
-    fn of(
-        part: Part<'v>,
-        place: String,
-        configuration: &'v Configuration,
-        poller: Option<&Poller<'v>>,
-    ) -> Self {
+    fn of(part: Part<'v>, place: String, configuration: &'v Configuration) -> Self {
         let chain = |place, filters: Vec<Part<'v>>| Chain {
             place,
             filters: filters
                 .into_iter()
-                .map(|filter| Filter::of(filter, configuration, poller))
+                .map(|filter| Filter::of(filter, configuration))
                 .collect(),
         };
         let mut chains = vec![chain(place.clone(), part.items("http_filters"))];
@@ -352,12 +342,11 @@ impl<'v> Manager<'v> {
 
     /// `None` without ombre's filter.
     pub fn setup(&self) -> Option<Setup> {
-        self.ombre().map(|ombre| match ombre.secret() {
-            _ if ombre.delivery == Delivery::Discovery => Setup::Xds,
-            Some(_) if ombre.has_specifier() => Setup::Specifier,
-            Some(_) => Setup::Twins,
-            None => Setup::ClusterHeader,
-        })
+        let ombre = self.ombre()?;
+        match ombre.delivery == Delivery::Discovery || ombre.is_of_gateway() {
+            true => Some(Setup::Xds),
+            false => Some(Setup::Specifier),
+        }
     }
 
     /// The mutations of its `early_header_mutation_extensions`.
@@ -377,18 +366,10 @@ impl<'v> Manager<'v> {
         let mut mutations = self.early_mutations().into_iter();
         mutations.any(|mutation| mutation.text("remove") == Some("x-traffic-tag"))
     }
-
-    /// The cluster that its early header mutation writes to `x-ombre-cluster`.
-    pub fn default_cluster(&self) -> Option<&'v str> {
-        let mut mutations = self.early_mutations().into_iter();
-        mutations
-            .rfind(|mutation| mutation.text("append.header.key") == Some(CLUSTER_HEADER))?
-            .text("append.header.value")
-    }
 }
 
 impl<'v> Table<'v> {
-    /// The routes of all hosts, without twins.
+    /// The routes of all hosts.
     pub fn routes(&self) -> impl Iterator<Item = (&Host<'v>, &Route<'v>)> {
         self.hosts
             .iter()
@@ -405,11 +386,9 @@ impl<'v> Table<'v> {
             .find(|specifier| specifier.name == name)
     }
 
-    /// Whether the route follows the filter's choice, in any set-up.
+    /// Whether the route follows the filter's choice.
     pub fn follows_filter(&self, route: &Route<'v>) -> bool {
-        !route.twins.is_empty()
-            || matches!(route.action, Action::ClusterHeader)
-            || self.specifier_of(route).is_some()
+        self.is_served || self.specifier_of(route).is_some()
     }
 
     /// Names a route in a sentence.

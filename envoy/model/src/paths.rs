@@ -140,20 +140,3 @@ impl fmt::Display for PathMatch<'_> {
         f.write_str(text)
     }
 }
-
-/// One host that a domain matches.
-pub(crate) fn probe_host(domain: &str) -> String {
-    domain.trim_end_matches(":*").replace('*', "any-host")
-}
-
-/// How well a domain matches a host, if at all. Envoy prefers names to `*.shop` to `shop.*` to `*`, and longer domains.
-pub(crate) fn rank(domain: &str, host: &str) -> Option<(u8, usize)> {
-    let domain = domain.to_ascii_lowercase();
-    let kind = match domain.split_once('*') {
-        None => (domain == host).then_some(3),
-        Some(("", "")) => Some(0),
-        Some(("", end)) => host.ends_with(end).then_some(2),
-        Some((start, _)) => host.starts_with(start).then_some(1),
-    };
-    Some((kind?, domain.len()))
-}

@@ -4,18 +4,16 @@
 use ombre_language::policy::ServiceApis;
 use ombre_plan::routing::ROUTE_HEADER;
 
-use crate::CLUSTER_HEADER;
 use crate::adjustments;
-use crate::changes::obstacle;
 use crate::document::Part;
 use crate::edits::Edit;
-use crate::installation::Form;
+use crate::filters::GRPC_STATS;
 use crate::marks::{Mark, apis_of, clusters_of};
 use crate::model::{Model, Table};
 use crate::rescue;
-use crate::routes::{Action, Route};
+use crate::routes::Route;
+use crate::specifier::Specifier;
 use crate::target::{Target, owner};
-use crate::twins::{action_to, set_action};
 use crate::unmanaged;
 use crate::version_path::path_version;
 
@@ -46,27 +44,23 @@ pub(crate) fn edits(
     model: &Model<'_>,
     (targets, apis): (&[Target], &[ServiceApis]),
 ) -> Result<Vec<Edit>, RemovalError> {
-    let mut edits = header_routing(model);
+    let mut edits = Vec::new();
     for table in &model.tables {
-        for (host, route) in table
-            .routes()
-            .filter(|(_, route)| table.follows_filter(route))
-        {
+        for (host, route) in table.routes() {
+            let Some(specifier) = table.specifier_of(route) else {
+                continue;
+            };
             let place = table.place_of(host, route);
-            edits.extend(route.twins.iter().map(|twin| Edit::remove(&twin.part)));
             edits.extend(Mark::remove(&route.part));
             let cluster = match asked_cluster(table, route, targets, apis) {
-                Some(cluster) => Some(cluster),
-                None => stable(model, table, route, targets, &place)?,
-            };
-            let Some(cluster) = cluster else {
-                continue;
+                Some(cluster) => cluster,
+                None => stable(specifier, targets, &place)?,
             };
             if !model.may_have(cluster) {
                 let cluster = cluster.to_owned();
                 return Err(RemovalError::Missing { place, cluster });
             }
-            edits.extend(set_action(route, action_to(route, cluster, cluster)));
+            edits.extend(route.lead_to("cluster", cluster));
         }
         let plugins = table
             .specifiers
@@ -95,6 +89,8 @@ pub(crate) fn edits(
     }
     for manager in &model.managers {
         let filters = manager.chains.iter().flat_map(|chain| chain.own_filters());
+        let all = manager.chains.iter().flat_map(|chain| &chain.filters);
+        let filters = filters.chain(all.filter(|filter| filter.name == GRPC_STATS));
         edits.extend(filters.map(|filter| Edit::remove(&filter.part)));
         let is_guard = |extension: &Part<'_>| extension.text("name") == Some("ombre_guard");
         let guards = remove_items(&manager.part, "early_header_mutation_extensions", is_guard);
@@ -155,56 +151,22 @@ pub(crate) fn lost_versions(plain: &Model<'_>, all: &[ServiceApis]) -> Vec<Strin
     found
 }
 
-/// `None` if the route's own action stays.
+/// The stable cluster of a specifier's service, or else its fallback.
 fn stable<'c>(
-    model: &Model<'c>,
-    table: &Table<'c>,
-    route: &Route<'c>,
+    specifier: &Specifier<'c>,
     targets: &'c [Target],
     place: &str,
-) -> Result<Option<&'c str>, RemovalError> {
-    let named = |name: &str| targets.iter().find(|target| target.name == name);
-    let of_cluster =
-        |cluster: &'c str| owner(targets, cluster).map_or(cluster, |target| &target.stable);
-    let missing = || RemovalError::NoCluster(place.to_owned());
-    if let Some(specifier) = table.specifier_of(route) {
-        let mut owners = specifier
-            .keys
-            .iter()
-            .filter_map(|key| owner(targets, key.cluster));
-        let own = named(specifier.name).or(specifier
-            .fallback
-            .and_then(|cluster| owner(targets, cluster)));
-        if named(specifier.name).is_none() && owners.any(|target| Some(target) != own) {
-            return Err(RemovalError::Shared(place.to_owned()));
-        }
-        return own
-            .map(|target| target.stable.as_str())
-            .or(specifier.fallback)
-            .map(Some)
-            .ok_or_else(missing);
+) -> Result<&'c str, RemovalError> {
+    let named = targets.iter().find(|target| target.name == specifier.name);
+    let own = named.or_else(|| owner(targets, specifier.fallback?));
+    let keys = specifier.keys.iter();
+    let mut owners = keys.filter_map(|key| owner(targets, key.cluster));
+    if named.is_none() && owners.any(|target| Some(target) != own) {
+        return Err(RemovalError::Shared(place.to_owned()));
     }
-    if let Some(name) = route.twinned_service() {
-        return Ok(named(name)
-            .filter(|_| obstacle(route, Form::Twins).is_none())
-            .map(|target| target.stable.as_str()));
-    }
-    match (&route.action, targets) {
-        (Action::ClusterHeader, [only]) => Ok(Some(&only.stable)),
-        (Action::ClusterHeader, []) => {
-            let mut managers = model.managers.iter().filter(|manager| {
-                model
-                    .table_of(manager)
-                    .is_some_and(|own| own.part.pointer == table.part.pointer)
-            });
-            managers
-                .find_map(|manager| manager.default_cluster())
-                .map(Some)
-                .ok_or_else(missing)
-        }
-        (Action::ClusterHeader, _) => Err(RemovalError::Shared(place.to_owned())),
-        (action, _) => Ok(action.split().into_keys().next().map(of_cluster)),
-    }
+    own.map(|target| target.stable.as_str())
+        .or(specifier.fallback)
+        .ok_or_else(|| RemovalError::NoCluster(place.to_owned()))
 }
 
 fn remove_items(map: &Part<'_>, list: &str, is_removed: impl Fn(&Part<'_>) -> bool) -> Vec<Edit> {
@@ -218,52 +180,7 @@ fn remove_items(map: &Part<'_>, list: &str, is_removed: impl Fn(&Part<'_>) -> bo
     }
 }
 
-/// Removes the default cluster of `cluster_header`, and the response headers that routes copy from the filter's.
-pub(crate) fn header_routing(model: &Model<'_>) -> Vec<Edit> {
-    let is_copy = |item: &Part<'_>| {
-        let value = item
-            .text("header.value")
-            .unwrap_or_default()
-            .to_ascii_lowercase();
-        let copied = ["decision", "set-cookie", "vary", "cache-control"]
-            .map(|name| format!("%req(x-ombre-{name})%"));
-        copied.contains(&value)
-            || value.starts_with("%filter_state(") && value.contains("ombre_trace")
-    };
-    let levels = model
-        .tables
-        .iter()
-        .flat_map(|table| table.part.descendants());
-    let mut edits = Vec::from_iter(
-        levels.flat_map(|level| remove_items(&level, "response_headers_to_add", is_copy)),
-    );
-    for manager in &model.managers {
-        let is_default =
-            |mutation: &Part<'_>| mutation.text("append.header.key") == Some(CLUSTER_HEADER);
-        let is_alone = |extension: &Part<'_>| matches!(extension.items("typed_config.mutations").as_slice(), [only] if is_default(only));
-        let extensions = manager.part.items("early_header_mutation_extensions");
-        edits.extend(
-            manager
-                .early_mutations()
-                .iter()
-                .filter(|mutation| is_default(mutation))
-                .map(Edit::remove),
-        );
-        if extensions
-            .iter()
-            .all(|extension| extension.text("name") != Some("ombre_guard"))
-        {
-            edits.extend(remove_items(
-                &manager.part,
-                "early_header_mutation_extensions",
-                is_alone,
-            ));
-        }
-    }
-    edits
-}
-
-pub(crate) fn poller(model: &Model<'_>) -> Option<Vec<Edit>> {
+fn poller(model: &Model<'_>) -> Option<Vec<Edit>> {
     let own = &model.poller.as_ref()?.part;
     Some(remove_items(
         &model.bootstrap,

@@ -8,7 +8,7 @@ use crate::document::{Part, is_field};
 use crate::model::{Model, Table};
 use crate::requirements::has_other_prefix;
 use crate::rescue;
-use crate::routes::{Action, Route};
+use crate::routes::Route;
 
 /// Cluster fields that discover, choose or connect to a host, or that the composite cluster copies.
 const CLUSTER: &str = "@type name alt_stat_name type cluster_type eds_cluster_config load_assignment health_checks \
@@ -113,7 +113,6 @@ pub(crate) fn default_obstacle(model: &Model<'_>, pair: &RescuePair) -> Option<S
 fn leads_to(table: &Table<'_>, route: &Route<'_>, is_own: impl Fn(&str) -> bool) -> bool {
     match (table.specifier_of(route), &route.action) {
         (Some(specifier), _) => specifier.versions().any(is_own),
-        (None, Action::ClusterHeader) => true,
         (None, action) => !route.is_exempt && action.split().into_keys().any(is_own),
     }
 }

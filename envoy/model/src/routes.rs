@@ -5,18 +5,29 @@ mod reader;
 use std::collections::BTreeMap;
 
 use ombre_plan::share::Share;
+use serde_json::json;
 
 use crate::document::Part;
+use crate::edits::Edit;
 use crate::paths::PathMatch;
 pub(crate) use reader::Reader;
 
 /// 100 % in thousandths of a percent, the finest share of a policy.
 pub const ALL: u64 = Share::FULL.slots() as u64;
 
+/// The fields of an action that choose its cluster.
+const CHOICES: [&str; 5] = [
+    "cluster",
+    "weighted_clusters",
+    "cluster_header",
+    "cluster_specifier_plugin",
+    "inline_cluster_specifier_plugin",
+];
+
 /// Clusters with their shares of [`ALL`].
 pub type Split<'v> = BTreeMap<&'v str, u64>;
 
-/// A route, with its twins.
+/// A route.
 pub struct Route<'v> {
     /// Its configuration.
     pub part: Part<'v>,
@@ -34,8 +45,6 @@ pub struct Route<'v> {
     pub obstacle: Option<&'static str>,
     /// Whether it, its host or its table switches ombre's filter off.
     pub is_exempt: bool,
-    /// The routes that take its requests when the filter has chosen a version.
-    pub twins: Vec<Twin<'v>>,
 }
 
 /// Where the requests of a route go.
@@ -46,9 +55,7 @@ pub enum Action<'v> {
     Forward(Vec<Destination<'v>>),
     /// To the cluster that the specifier of this name chooses, which may be the user's own.
     Specifier(&'v str),
-    /// To the cluster in `x-ombre-cluster`.
-    ClusterHeader,
-    /// To a cluster that another header names.
+    /// To a cluster that a header names.
     Other,
 }
 
@@ -61,16 +68,6 @@ pub struct Destination<'v> {
     pub weight: u64,
     /// Its item of `weighted_clusters`, if that has settings of its own.
     pub settings: Option<Part<'v>>,
-}
-
-/// A route that matches `x-ombre-route`, or the presence of `x-ombre-cluster`.
-pub struct Twin<'v> {
-    /// Its configuration.
-    pub part: Part<'v>,
-    /// `SECRET`, `SERVICE` and `CLUSTER` of the value that it matches. `None` for `x-ombre-cluster`.
-    pub key: Option<[&'v str; 3]>,
-    /// Where its requests go.
-    pub action: Action<'v>,
 }
 
 impl<'v> Action<'v> {
@@ -89,10 +86,20 @@ impl<'v> Action<'v> {
     }
 }
 
-impl<'v> Route<'v> {
-    /// The service that its twins match.
-    pub fn twinned_service(&self) -> Option<&'v str> {
-        self.twins.iter().find_map(|twin| Some(twin.key?[1]))
+impl Route<'_> {
+    /// Lets this field of its action choose its cluster, also for the requests of its `runtime_fraction`.
+    pub(crate) fn lead_to(&self, field: &str, name: &str) -> Vec<Edit> {
+        let replaced = self.part.get("route").map(|old| {
+            let mut action = old.without(&CHOICES);
+            // An empty field stays in the text.
+            let written = old.value.as_object().into_iter().flatten();
+            let empty = written.filter(|(_, value)| value.is_null());
+            action.extend(empty.map(|(key, value)| (key.clone(), value.clone())));
+            action.insert(field.to_owned(), json!(name));
+            Edit::replace(&old, action)
+        });
+        let fraction = self.fraction.as_ref().map(Edit::remove);
+        replaced.into_iter().chain(fraction).collect()
     }
 }
 

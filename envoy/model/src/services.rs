@@ -6,7 +6,6 @@ use std::collections::BTreeSet;
 
 use crate::changes::{adoptable, weighted_splits};
 use crate::document::Part;
-use crate::installation::Form;
 use crate::model::Model;
 use crate::rescue;
 use crate::routes::{ALL, Split};
@@ -62,28 +61,23 @@ pub(crate) struct Discovery<'v> {
 
 impl<'v> Discovery<'v> {
     /// `given` are the clusters of some services, each with the stable one first.
-    pub(crate) fn of(
-        model: &Model<'v>,
-        form: Form,
-        given: &'v [Vec<String>],
-    ) -> Result<Self, VersionsError> {
-        Self::without(model, form, given, &[])
+    pub(crate) fn of(model: &Model<'v>, given: &'v [Vec<String>]) -> Result<Self, VersionsError> {
+        Self::without(model, given, &[])
     }
 
     /// The same, but no service gets the `reserved` clusters.
     pub(crate) fn without(
         model: &Model<'v>,
-        form: Form,
         given: &'v [Vec<String>],
         reserved: &[&'v str],
     ) -> Result<Self, VersionsError> {
-        let routes = Vec::from_iter(adoptable(model, form));
+        let routes = Vec::from_iter(adoptable(model));
         let routed = Vec::from_iter(
             routes
                 .iter()
                 .flat_map(|route| route.action.split().into_keys()),
         );
-        let splits = weighted_splits(model, form);
+        let splits = weighted_splits(model);
         let mut found = Self::default();
         found.taken.extend(reserved);
         for clusters in given {
@@ -197,30 +191,21 @@ impl<'v> Discovery<'v> {
         self.add(service);
     }
 
-    /// The services that the specifiers and twins of an earlier `init` stand for.
+    /// The services that the specifiers of an earlier `init` stand for.
     fn add_adopted(&mut self, model: &Model<'v>, splits: &[Split<'v>]) {
         for table in &model.tables {
             for (_, route) in table.routes() {
-                let (name, mut clusters) = if let Some(specifier) = table.specifier_of(route) {
-                    let keys = specifier.versions();
-                    (
-                        specifier.name,
-                        Vec::from_iter(specifier.fallback.into_iter().chain(keys)),
-                    )
-                } else if let Some(name) = route.twinned_service() {
-                    let stable = Service::of(&route.action.split(), &mut BTreeSet::new())
-                        .map(|service| service.stable.cluster);
-                    let keys = route.twins.iter().filter_map(|twin| Some(twin.key?[2]));
-                    (name, Vec::from_iter(stable.into_iter().chain(keys)))
-                } else {
+                let Some(specifier) = table.specifier_of(route) else {
                     continue;
                 };
+                let keys = specifier.versions();
+                let mut clusters = Vec::from_iter(specifier.fallback.into_iter().chain(keys));
                 if clusters
                     .first()
                     .is_some_and(|stable| !self.taken.contains(stable))
                 {
                     clusters.retain(|cluster| self.taken.insert(cluster));
-                    self.add_listed(Some(name), &clusters, splits);
+                    self.add_listed(Some(specifier.name), &clusters, splits);
                 }
             }
         }

@@ -10,7 +10,7 @@ use crate::rescue;
 
 const PACKAGE: &str = "type.googleapis.com/envoy.extensions.router.cluster_specifiers.matcher.v3";
 const KEYS: &str = "matcher_tree.exact_match_map.map";
-/// The end of the name of a specifier whose routes serve every service without `bind`, as `cluster_header` does.
+/// The end of the name of a specifier whose routes serve every service without `bind`.
 pub(crate) const SHARED: &str = ".shared";
 
 /// Separates the service from the API version in the name of a specifier for marked routes. No service's name has it.

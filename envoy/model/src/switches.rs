@@ -74,5 +74,5 @@ fn adopted<'m, 'v>(model: &'m Model<'v>) -> impl Iterator<Item = &'m Manager<'v>
     model
         .managers
         .iter()
-        .filter(|it| matches!(it.setup(), Some(Setup::Specifier | Setup::Twins)))
+        .filter(|it| it.setup() == Some(Setup::Specifier))
 }

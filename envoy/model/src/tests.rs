@@ -17,7 +17,7 @@ use serde_json::{Value, json};
 
 use crate::adoption::{Adoption, Existing, Refusal};
 use crate::configuration::Configuration;
-use crate::installation::{Form, Installation};
+use crate::installation::Installation;
 use crate::model::Model;
 use crate::routes::Action;
 use crate::text::block;
@@ -36,28 +36,22 @@ struct Written {
 #[derive(Clone, Copy)]
 enum Command {
     Update,
-    Convert,
     Remove,
 }
 
-fn installation(form: Form) -> Installation {
+fn installation() -> Installation {
     Installation {
         filter: "/etc/ombre.wasm".to_owned(),
         socket: "/run/delivery.sock".to_owned(),
         secret: "sesame".to_owned(),
-        form,
     }
 }
 
 fn written(mut adoption: Adoption<'_>, policy: &str) -> Written {
     let Ok(bootstrap) = adoption.outputs(|_| Ok::<_, Infallible>(String::new()));
-    let edited = adoption.edited_policies.pop().map(|file| file.text);
     let found = Written {
         envoy: bootstrap.text,
-        policy: adoption
-            .first_policy
-            .or(edited)
-            .unwrap_or(policy.to_owned()),
+        policy: adoption.first_policy.unwrap_or(policy.to_owned()),
         left: adoption.left.join("\n"),
         notes: adoption.notes.join("\n"),
     };
@@ -69,10 +63,10 @@ fn written(mut adoption: Adoption<'_>, policy: &str) -> Written {
 }
 
 /// Also checks that the policy has no warning, and that a second run changes nothing.
-fn adopt_as(form: Form, text: &str, versions: &[Vec<String>]) -> Written {
+fn adopt_versions(text: &str, versions: &[Vec<String>]) -> Written {
     let configuration = Configuration::parse(text).unwrap();
     let found = written(
-        Adoption::first(&configuration, &installation(form), versions).unwrap(),
+        Adoption::first(&configuration, &installation(), versions).unwrap(),
         "",
     );
     assert_eq!(
@@ -92,7 +86,7 @@ fn adopt_as(form: Form, text: &str, versions: &[Vec<String>]) -> Written {
 }
 
 fn adopt(text: &str) -> Written {
-    adopt_as(Form::Specifier, text, &[])
+    adopt_versions(text, &[])
 }
 
 fn run(command: Command, text: &str, policy: &str) -> Result<Written, Refusal> {
@@ -114,10 +108,9 @@ fn run_after(
         text: policy.to_owned(),
     }];
     let existing = Existing::new(&loaded.policy, &files, "last-known", last_known);
-    let installation = installation(Form::Specifier).keeping(&Model::of(&configuration));
+    let installation = installation().keeping(&Model::of(&configuration));
     let adoption = match command {
         Command::Update => Adoption::update(&configuration, &installation, &existing),
-        Command::Convert => Adoption::convert(&configuration, &installation, &existing)?,
         Command::Remove => Adoption::remove(&configuration, Some(&existing))?,
     };
     Ok(written(adoption, policy))
@@ -202,14 +195,12 @@ fn routes(text: &str) -> String {
         .flat_map(|table| table.routes().map(move |(_, route)| (table, route)));
     let described = all.map(|(table, route)| {
         let own = Vec::from_iter(route.action.split().into_keys()).join("+");
-        let twins = Vec::from_iter(route.twins.iter().filter_map(|twin| Some(twin.key?[2])));
         match table.specifier_of(route) {
             Some(found) => format!(
                 "{}>{}",
                 Vec::from_iter(found.keys.iter().map(|key| key.cluster)).join(","),
                 found.fallback.unwrap()
             ),
-            None if !twins.is_empty() => format!("twins:{}>{own}", twins.join(",")),
             None if matches!(route.action, Action::Answer) => "answer".to_owned(),
             None => own + if route.is_exempt { "!" } else { "" },
         }

@@ -45,10 +45,7 @@ pub(crate) fn edits(model: &Model<'_>, policy: &Policy, notes: &mut Vec<String>)
     for table in &model.tables {
         let distinction = distinction(model, table);
         for (host, route) in table.routes() {
-            let service = table
-                .specifier_of(route)
-                .map(Specifier::service)
-                .or(route.twinned_service());
+            let service = table.specifier_of(route).map(Specifier::service);
             let own = route.part.get(FIELD).filter(|it| it.value == FROM_FILTER);
             let Some(service) = service.filter(|it| policy.rewrites_version(it)) else {
                 edits.extend(own.as_ref().map(Edit::remove));
@@ -59,9 +56,6 @@ pub(crate) fn edits(model: &Model<'_>, policy: &Policy, notes: &mut Vec<String>)
                     .iter()
                     .any(|it| route.part.has(&format!("route.{it}")));
             let obstacle = match &distinction {
-                _ if !route.twins.is_empty() => {
-                    "it has twins, which `--convert` replaces".to_owned()
-                }
                 _ if table.specifier_of(route).is_some_and(|it| it.api().is_some()) => {
                     "it has a mark, and a rewritten request would skip the checks of the other version's route".to_owned()
                 }

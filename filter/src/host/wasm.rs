@@ -16,7 +16,7 @@ use super::{
     HttpResponse, HttpStream, Queues, SharedMemory, Timer, Uploads,
 };
 
-/// Envoy prefixes this property: `%FILTER_STATE(wasm.ombre_trace:PLAIN)%` reads it (`envoy/envoy.yaml`).
+/// Envoy prefixes this property: `%FILTER_STATE(wasm.ombre_trace:PLAIN)%` reads it.
 const TRACE: &str = "ombre_trace";
 const UPSTREAM_PATH: &str = "ombre_path";
 

@@ -62,19 +62,3 @@ fn idle_envoy_reports_rarely_and_a_request_at_once() {
     assert_eq!(envoy.tick(50, "204"), None);
     assert_eq!(envoy.tick(450, "204"), Some((3, 1)));
 }
-
-#[test]
-fn earlier_controller_still_gets_the_details_of_releases() {
-    let mut envoy = Envoy::new();
-    envoy.serve();
-    assert_eq!(envoy.tick(0, "400"), Some((3, 1)));
-    assert_eq!(envoy.tick(50, "204"), Some((2, 0)));
-    for _ in 0..11 {
-        assert!(
-            envoy
-                .tick(5000, "204")
-                .is_some_and(|(format, _)| format < 3)
-        );
-    }
-    assert_eq!(envoy.tick(5000, "204"), Some((3, 0)));
-}

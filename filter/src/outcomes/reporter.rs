@@ -14,8 +14,6 @@ const LOST_MS: u64 = 4000;
 const RETRY_MS: u64 = 250;
 /// The pause after a refusal, which the next report would meet too.
 const REFUSED_MS: u64 = 10_000;
-/// Reports leave out what a controller has refused for this long.
-const PLAIN_MS: u64 = 60_000;
 /// The time between two reports while monitored services have requests.
 const TRAFFIC_MS: u64 = 500;
 
@@ -30,8 +28,6 @@ pub struct Reporter {
     delivery: Delivery,
     zone: String,
     pub(super) is_monitoring: bool,
-    traffic_refused_ms: Option<u64>,
-    details_refused_ms: Option<u64>,
     is_renewed: bool,
 }
 
@@ -45,8 +41,6 @@ enum Delivery {
 #[derive(Debug)]
 struct Pending {
     report: Vec<u8>,
-    /// The report before it was encoded, if it has details.
-    detailed: Option<Box<Report>>,
     sealed_ms: u64,
     sent_ms: u64,
     /// The token of the call that has no response yet.
@@ -64,8 +58,6 @@ impl Reporter {
             delivery: Delivery::Idle,
             zone: String::new(),
             is_monitoring: false,
-            traffic_refused_ms: None,
-            details_refused_ms: None,
             is_renewed: false,
         }
     }
@@ -122,20 +114,6 @@ impl Reporter {
         self.is_renewed |= status != b"202" && matches!(status, [b'2' | b'4', ..]);
         match status {
             [b'2', ..] => self.delivery = Delivery::Idle,
-            // The policy came from a controller that reads details, but one of an earlier release got the report.
-            b"400" if pending.detailed.is_some() => {
-                if let Some(mut report) = pending.detailed.take() {
-                    if report.batch.take_traffic().is_some() {
-                        self.traffic_refused_ms = Some(host.now_ms());
-                    } else {
-                        report.batch.make_plain();
-                        self.details_refused_ms = Some(host.now_ms());
-                    }
-                    pending.detailed = (!report.batch.is_plain()).then(|| report.clone());
-                    pending.report = report.encode();
-                }
-                (pending.call, pending.sent_ms) = (None, 0);
-            }
             [b'4', ..] => {
                 let status = String::from_utf8_lossy(status);
                 log::warn!(
@@ -172,25 +150,18 @@ impl Reporter {
         if opened.is_some_and(|opened| now.abs_diff(opened) >= OLDEST_MS) {
             batch = Batch::default();
         }
-        let is_recent =
-            |refused: Option<u64>| refused.is_some_and(|at| now.abs_diff(at) < PLAIN_MS);
-        if self.is_monitoring && !is_recent(self.traffic_refused_ms) {
+        if self.is_monitoring {
             batch.traffic_mut();
         } else {
             batch.take_traffic();
         }
-        if is_recent(self.details_refused_ms) {
-            batch.make_plain();
-        }
-        let has_details = !batch.is_plain();
-        if has_details {
+        if !batch.is_plain() {
             batch.set_zone(&self.zone);
         }
         self.sequence += 1;
         let head = uplink.head(self.epoch, self.sequence);
         let report = Report { head, batch };
         self.delivery = Delivery::Pending(Pending {
-            detailed: has_details.then(|| Box::new(report.clone())),
             report: report.encode(),
             sealed_ms: now,
             sent_ms: 0,

@@ -17,8 +17,6 @@ use crate::shared_turns::write_lapse;
 // The keys have the number of their format, because VMs of two releases overlap during an update.
 const OUTBOX: &str = "ombre/outcomes/2";
 const LEASE: &str = "ombre/reporter/2";
-/// The VMs of an earlier release hand in their last counts here when they end.
-const PLAIN_OUTBOX: &str = "ombre/outcomes/1";
 const TRAFFIC_OUTBOX: &str = "ombre/traffic/1";
 const CHAINS_OUTBOX: &str = "ombre/chains/1";
 const BODIES_OUTBOX: &str = "ombre/bodies/1";
@@ -110,7 +108,6 @@ impl SharedOutcomes {
         self.follow_leases(host, &counted);
         let open = self.reporter.open();
         open.merge(&counted);
-        open.merge_encoded_plain(&drain(host, PLAIN_OUTBOX));
         if self.reporter.is_monitoring {
             let handed_in = drain(host, TRAFFIC_OUTBOX);
             self.reporter.open().traffic_mut().merge_encoded(&handed_in);

@@ -352,23 +352,6 @@ fn observations_are_repeated_until_they_are_stored() {
 }
 
 #[test]
-fn refused_details_are_sent_again_in_format_1() {
-    let [mut vm, _] = Vm::pair();
-    for (after, status) in [(0, "400"), (50, "204"), (500, "204")] {
-        vm.serve("500");
-        assert!(
-            vm.tick(after, status)
-                .is_some_and(|(_, requests)| requests > 0)
-        );
-    }
-    let uploads = vm.host.uploads.borrow();
-    assert_eq!(
-        Vec::from_iter(uploads.iter().map(|bytes| bytes[4])),
-        [2, 1, 1]
-    );
-}
-
-#[test]
 fn stream_that_stalls_after_its_data_counts_again() {
     let (mut recorder, host) = (Recorder::default(), FakeHost::default());
     begin(POLICY, &[], &mut recorder, &host);

@@ -33,10 +33,6 @@ pub trait Workers<H> {
     fn lapse(&mut self, host: &H);
     /// What they run now.
     fn report(&mut self, host: &H) -> WorkersReport;
-    /// Whether their routes follow decisions by match.
-    fn is_by_match(&self) -> bool {
-        false
-    }
     /// If any had crashed at the last report: their number, then the clusters that their requests may reach.
     fn crashed(&self) -> Option<String> {
         None

@@ -112,7 +112,7 @@ fn worker_refuses_to_start_on_documents_of_another_release() {
 fn wake_up_applies_newer_documents() {
     let fake = FakeHost::default();
     let mut worker = started(&fake);
-    worker.on_tick(1, false);
+    worker.on_tick(1);
     assert_eq!(worker.host.period.get(), Some(Duration::from_secs(1)));
     write(&fake, Kind::Policy, 5, &policy(5));
     worker.on_wake(1);
@@ -135,9 +135,9 @@ fn tick_without_new_documents_reads_only_revisions() {
     let fake = FakeHost::default();
     write(&fake, Kind::Policy, 5, &policy(5));
     let mut worker = started(&fake);
-    worker.on_tick(1, false);
+    worker.on_tick(1);
     fake.reads.borrow_mut().clear();
-    worker.on_tick(1, false);
+    worker.on_tick(1);
     assert_eq!(*fake.reads.borrow(), ["ombre/workers", "ombre/latest"]);
 }
 
@@ -150,12 +150,12 @@ fn damaged_document_is_tried_once_and_rejected() {
     damaged.pop();
     write(&fake, Kind::Policy, 6, &damaged);
     for _ in 0..3 {
-        worker.on_tick(1, false);
+        worker.on_tick(1);
     }
     assert_eq!(revisions(&worker).0, 5);
     assert_eq!(fake.counter("ombre_documents_rejected_total"), 1);
     write(&fake, Kind::Policy, 7, &policy(7));
-    worker.on_tick(1, false);
+    worker.on_tick(1);
     assert_eq!(revisions(&worker).0, 7);
 }
 
@@ -165,10 +165,10 @@ fn decisions_that_arrive_first_wait_for_their_policy() {
     write(&fake, Kind::Policy, 5, &policy(5));
     let mut worker = started(&fake);
     write(&fake, Kind::Decisions, 9, &decisions(9, 8));
-    worker.on_tick(1, false);
+    worker.on_tick(1);
     assert_eq!(revisions(&worker), (5, 5));
     write(&fake, Kind::Policy, 8, &policy(8));
-    worker.on_tick(1, false);
+    worker.on_tick(1);
     assert_eq!(revisions(&worker), (8, 9));
     assert_eq!(fake.counter("ombre_documents_rejected_total"), 0);
 }
@@ -177,10 +177,10 @@ fn decisions_that_arrive_first_wait_for_their_policy() {
 fn removed_worker_registers_again() {
     let fake = FakeHost::default();
     let mut worker = started(&fake);
-    worker.on_tick(1, false);
+    worker.on_tick(1);
     let first = worker.registration.expect("registered").entry;
     worker_registry::remove(&fake, first.id);
-    worker.on_tick(1, false);
+    worker.on_tick(1);
     let second = worker.registration.expect("registered again").entry;
     assert_ne!(first.queue, second.queue);
     assert_eq!(worker_registry::entries(&fake), [second]);
@@ -192,7 +192,7 @@ fn living_root_takes_over_from_one_that_ended() {
     let mut worker = started(&fake);
     let mut queue_after = |root, now| {
         fake.now.set(now);
-        worker.on_tick(root, false);
+        worker.on_tick(root);
         let entry = worker.registration.expect("registered").entry;
         assert_eq!(
             worker_registry::entries(&fake),
@@ -210,15 +210,6 @@ fn living_root_takes_over_from_one_that_ended() {
     ] {
         assert_eq!(queue_after(root, now) == first, same, "{name}");
     }
-}
-
-#[test]
-fn worker_beside_the_poller_is_not_registered() {
-    let fake = FakeHost::default();
-    let mut worker = started(&fake);
-    worker.on_tick(1, true);
-    assert_eq!(worker.host.period.get(), Some(Duration::ZERO));
-    assert!(worker_registry::entries(&fake).is_empty());
 }
 
 #[test]
@@ -279,12 +270,12 @@ fn configured_documents_end_polling_and_may_be_older() {
     let fake = FakeHost::default();
     write(&fake, Kind::Policy, 8, &policy(8));
     let mut worker = started(&fake);
-    worker.on_tick(1, false);
+    worker.on_tick(1);
     let older = join(&policy(5), &decisions(7, 5));
     worker.on_documents(&older).expect("applied");
     assert_eq!(revisions(&worker), (5, 7));
     assert!(worker_registry::entries(&fake).is_empty());
-    worker.on_tick(1, false);
+    worker.on_tick(1);
     assert_eq!(worker.host.period.get(), Some(Duration::ZERO));
     assert_eq!(
         revisions(&worker),
@@ -324,7 +315,7 @@ impl Frozen {
 
     fn second(&self, worker: &mut Worker<FakeHost>) -> bool {
         self.fake.now.set(self.fake.now.get() + 1000);
-        worker.on_tick(1, false);
+        worker.on_tick(1);
         worker.documents.active.decisions().has_freezes()
     }
 }
@@ -348,7 +339,7 @@ fn lease_lapses_in_all_workers_and_cannot_be_renewed() {
         let (mut second, _) = envoy.worker(LEASE);
         assert!(envoy.second(&mut second), "{by_poll}");
         assert!(!envoy.second(&mut second), "{by_poll}: not a new lease");
-        first.on_tick(1, false);
+        first.on_tick(1);
         assert!(!first.documents.has_freezes(), "{by_poll}");
         envoy.revision = 9;
         assert!(!envoy.configure(&mut first, SWITCH), "{by_poll}: too late");
@@ -413,7 +404,7 @@ fn noise_in_shared_memory_does_no_harm() {
         fake.write(key, &[0xff; 77], None);
     }
     let mut worker = started(&fake);
-    worker.on_tick(1, false);
-    worker.on_tick(1, false);
+    worker.on_tick(1);
+    worker.on_tick(1);
     assert_eq!(revisions(&worker), (0, 0));
 }

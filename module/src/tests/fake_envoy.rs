@@ -24,6 +24,7 @@ pub(super) struct FakeEnvoy {
     pub(super) headers: Headers,
     pub(super) reply: Option<u32>,
     pub(super) is_route_cleared: bool,
+    pub(super) is_cluster_cleared: bool,
     /// The id of a call is its position.
     pub(super) calls: Vec<Headers>,
     pub(super) counters: Vec<(Vec<u8>, u64)>,
@@ -98,7 +99,8 @@ impl Filter {
     }
 
     pub(super) fn request(&self, headers: Headers) {
-        envoy(|it| (it.headers, it.reply, it.is_route_cleared) = (headers, None, false));
+        envoy(|it| (it.headers, it.reply) = (headers, None));
+        envoy(|it| (it.is_route_cleared, it.is_cluster_cleared) = (false, false));
         let status = with_deciding(true, || unsafe {
             http_filter_request_headers(NULL, http_filter_new(self.0, NULL), true)
         });
@@ -296,7 +298,7 @@ export! {
         envoy(|it| (it.reply, it.headers) = (Some(status), copy_headers(headers, count)));
     }
 
-    http_clear_route_cluster_cache: fn(_: Opaque) -> () {}
+    http_clear_route_cluster_cache: fn(_: Opaque) -> () { envoy(|it| it.is_cluster_cleared = true) }
 
     http_clear_route_cache: fn(_: Opaque) -> () { envoy(|it| it.is_route_cleared = true) }
 

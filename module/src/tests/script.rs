@@ -11,7 +11,7 @@ use ombre_plan::document::{Kind, Revision, join, seal};
 use super::fake_envoy::{self, Extension, Filter, Headers, envoy, value};
 
 pub(super) const POLLER: &[u8] = br#"{"cluster": "controller", "node": "edge-1"}"#;
-pub(super) const BY_CLUSTER: &[u8] = br#"{"routes_by_cluster_only": true}"#;
+pub(super) const SPECIFIED: &[u8] = br#"{"secret": "0123456789abcdef", "specifier": true}"#;
 
 const POLICY: &str = "
 apiVersion: ombre/v1
@@ -87,7 +87,7 @@ pub(super) fn run(input: &[u8]) {
                 it.null_length = script.one_of([0, 1, usize::MAX]);
             }),
             (1, ..) => poller = Extension::new(&script.spoil(POLLER)),
-            (2, ..) => filter = Filter::new(&script.spoil(BY_CLUSTER)).or(filter),
+            (2, ..) => filter = Filter::new(&script.spoil(SPECIFIED)).or(filter),
             (3, ..) => {
                 let [policy, decisions] = script.documents();
                 filter = Filter::new(&script.spoil(&join(&policy, &decisions))).or(filter);

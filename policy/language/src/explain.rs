@@ -23,7 +23,7 @@ use serde::Serialize;
 
 pub use routed::{explain_routed, explain_visible};
 
-/// The header by which Envoy selects the cluster. Only routes with `cluster_header` send it upstream.
+/// The header by which Envoy selects the cluster. Only routes over xDS send it upstream.
 const CLUSTER_HEADER: &str = "x-ombre-cluster";
 /// Instructions to Envoy. JSON keeps them for the programs that read them.
 const FOR_ENVOY: [&str; 4] = [

@@ -27,8 +27,7 @@ const PAGE: &str = concat!(
     include_str!("../../../docs/releasing/safeguards.md"),
     include_str!("../../../docs/releasing/small-canary.md"),
     include_str!("../../../docs/envoy/xds.md"),
-    include_str!("../../../docs/releasing/sync-log.md"),
-    include_str!("../../../docs/envoy/older-setups.md")
+    include_str!("../../../docs/releasing/sync-log.md")
 );
 
 /// A fenced block: the words after the fence, and its text.

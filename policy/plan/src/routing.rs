@@ -22,7 +22,7 @@ pub const SHORTEST_SECRET: usize = 16;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Routing {
-    /// A route takes its cluster from `x-ombre-cluster`.
+    /// A route takes its cluster from `x-ombre-cluster`, as over xDS.
     #[default]
     ClusterHeader,
     /// A cluster specifier, or a twin of the route for every cluster, matches [`ROUTE_HEADER`].

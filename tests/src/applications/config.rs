@@ -10,10 +10,10 @@ use serde_json::{Value, json};
 use super::application::Application;
 use crate::controller::{self, Controller};
 use crate::envoy::Listeners;
-use crate::init;
 use crate::ports::Port;
 use crate::process::Group;
 use crate::test_ca::TestCa;
+use crate::{init, module};
 
 pub(super) const SERVICE: &str = "checkout";
 /// The controller watches the policy's folder, so the logs stay out of it.
@@ -57,7 +57,12 @@ pub(super) fn adopt(plain: &Value, canary: &Port, options: &[&str], dir: &Path) 
     fs::create_dir(dir.join("policy"))?;
     let canary = format!("{SERVICE}={}", canary.address());
     let options = [&["--canary", &canary], options].concat();
-    let adopted = init::adopt(&format!("{plain:#}"), dir, &options)?;
+    let adopted = init::adopt(
+        module::default_filter(),
+        &format!("{plain:#}"),
+        dir,
+        &options,
+    )?;
     fs::rename(dir.join("policy.yaml"), dir.join(POLICY))?;
     Ok(adopted)
 }

@@ -10,6 +10,7 @@ use super::Args;
 use super::payments::{self, Payments};
 use crate::envoy::Listeners;
 use crate::init::adopt;
+use crate::module::default_filter;
 use crate::upstream::Upstream;
 
 /// The member that has the slots of v2.
@@ -108,12 +109,12 @@ pub(super) fn write(args: &Args, listeners: &Listeners, upstreams: &Upstreams) -
         text
     } else {
         options.push(&canary);
-        adopt(&plain, dir, &options)?;
+        adopt(default_filter(), &plain, dir, &options)?;
         plain = upstreams.payments.add_to_envoy(&plain);
         let with_v2 = edited(fs::read_to_string(&policy)?)? + &payments::policy();
         fs::write(&policy, with_v2)?;
         options.push(&v2_canary);
-        adopt(&plain, dir, &options)?;
+        adopt(default_filter(), &plain, dir, &options)?;
         shortened(&fs::read_to_string(&policy)?)
     };
     match fs::read_to_string(&earlier) {
@@ -122,7 +123,7 @@ pub(super) fn write(args: &Args, listeners: &Listeners, upstreams: &Upstreams) -
         Err(_) => {}
     }
     fs::write(policy, text)?;
-    adopt(&plain, dir, &options)
+    adopt(default_filter(), &plain, dir, &options)
 }
 
 /// A way to a directory whose own path leaves no room for that of a socket.

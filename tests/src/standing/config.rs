@@ -67,7 +67,7 @@ impl Files<'_> {
     fn init(&self, dir: &Path, options: Vec<String>) -> Result<String> {
         let options = Vec::from_iter(options.iter().map(String::as_str));
         let plain = format!("{:#}", self.plain_envoy());
-        init::adopt_with(self.settings.filter, &plain, dir, &options)
+        init::adopt(self.settings.filter, &plain, dir, &options)
     }
 
     fn plain_envoy(&self) -> Value {

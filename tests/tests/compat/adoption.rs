@@ -1,4 +1,4 @@
-//! What a release's `ombre init` wrote keeps routing, with this build's filter and with the release's own.
+//! What a release's `ombre init` wrote keeps routing, with this build's filter and with the last release's.
 
 use std::fs;
 use std::path::Path;
@@ -37,19 +37,19 @@ const STEPS: [&str; 6] = [
 enum Setup {
     Canary,
     Marks,
-    Twins,
-    /// Its original has twins.
-    Converted,
 }
 
 pub(super) async fn check(release: &str) -> Result<()> {
-    let (release, unpacked) = (fixtures::root().join(release), tempfile::tempdir()?);
-    let released = unpacked.path().join("ombre.wasm");
-    previous::gunzip(&release.join("ombre.wasm.gz"), &released)?;
+    let release = fixtures::root().join(release);
     for folder in list(&release, FOLDERS)? {
         replay(&folder, &binaries::wasm()?).await?;
     }
-    replay(&release.join(FOLDERS), &released).await
+    if release == previous::folder() {
+        let released = tempfile::NamedTempFile::new()?;
+        previous::write_filter(released.path())?;
+        replay(&release.join(FOLDERS), released.path()).await?;
+    }
+    Ok(())
 }
 
 /// Runs this build's `init` in the release's directories. In the usual one, either of the original and the output is newer.
@@ -79,9 +79,23 @@ async fn rerun(folder: &Path, older: &str) -> Result<()> {
         fs::write(dir.join(CHECKSUMS), sums)?;
     }
     fs::File::open(dir.join(older))?.set_modified(std::time::UNIX_EPOCH)?;
+    // Without checksums, nothing shows that an output with twins has no hand edit.
+    let has_twins = !fs::read_to_string(dir.join(CONFIG))?.contains("cluster_specifier_plugin");
+    if has_twins && !dir.join(CHECKSUMS).exists() {
+        ensure!(init(dir, "").is_err());
+        init(dir, "--force")?;
+    }
+    // The second run has the flags that the first one has migrated.
     init(dir, "")?;
+    init(dir, "")?;
+    let flags = fs::read_to_string(dir.join(FLAGS))?;
+    ensure!(
+        !flags.contains("twins") && !flags.contains("convert"),
+        flags
+    );
     export(dir, dir)?;
-    ensure!(fs::read_to_string(dir.join(CONFIG))?.contains("ROUTE_VERSION"));
+    let config = fs::read_to_string(dir.join(CONFIG))?;
+    ensure!(config.contains("ROUTE_VERSION") && config.contains("cluster_specifier_plugin"));
     replay(dir, &binaries::wasm()?)
         .await
         .with_context(|| format!("{} with an older {older}", folder.display()))
@@ -101,12 +115,7 @@ async fn replay(folder: &Path, filter: &Path) -> Result<()> {
 
 /// Lets the release adopt `plain.yaml` in each way, and records where each user goes.
 pub(super) async fn record(release: &Path) -> Result<()> {
-    for (suffix, setup) in [
-        ("", Setup::Canary),
-        ("-marks", Setup::Marks),
-        ("-twins", Setup::Twins),
-        ("-convert", Setup::Converted),
-    ] {
+    for (suffix, setup) in [("", Setup::Canary), ("-marks", Setup::Marks)] {
         let (folder, temporary) = (
             release.join([FOLDERS, suffix].concat()),
             tempfile::tempdir()?,
@@ -144,14 +153,6 @@ impl Setup {
         match self {
             Self::Canary => init(dir, CANARY),
             Self::Marks => init(dir, &format!("{CANARY} --api-version healthy:v2=mail_v2")),
-            Self::Twins => init(dir, &format!("{CANARY} --twins")),
-            Self::Converted => {
-                init(dir, &format!("{CANARY} --twins"))?;
-                fs::rename(dir.join(CONFIG), dir.join(ORIGINAL))?;
-                fs::remove_file(dir.join(FLAGS))?;
-                fs::remove_file(dir.join(CHECKSUMS))?;
-                init(dir, "--convert")
-            }
         }
     }
 }

@@ -11,7 +11,6 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use futures_util::future::try_join_all;
 use ombre_api::health::{ServiceHealth, VersionHealth};
-use ombre_tests::binaries;
 use ombre_tests::client::{Ask, Connection};
 use ombre_tests::poll::eventually;
 use ombre_tests::upstream::Faults;
@@ -54,29 +53,24 @@ struct Recorded {
 pub(super) async fn check(release: &str) -> Result<()> {
     let release = fixtures::root().join(release);
     let archives = fixtures::list(&release, "failovers")?;
-    try_join_all(archives.iter().map(|it| check_archive(&release, it))).await?;
+    try_join_all(archives.iter().map(|it| check_archive(it))).await?;
     Ok(())
 }
 
-async fn check_archive(release: &Path, archive: &Path) -> Result<()> {
+async fn check_archive(archive: &Path) -> Result<()> {
     let dir = fixtures::unpack(archive)?;
     let recorded: Failovers = serde_json::from_slice(&fs::read(dir.path().join(RECORDED))?)?;
     ensure!(
         recorded.len() == STAGES.len() || recorded.keys().eq([LIMITED.0]),
         "a stage is missing"
     );
-    users_keep_their_versions(release, dir, &recorded).await?;
-    failovers_finish(release, fixtures::unpack(archive)?, &recorded).await
+    users_keep_their_versions(dir, &recorded).await?;
+    failovers_finish(fixtures::unpack(archive)?, &recorded).await
 }
 
 /// Envoy starts from `last-known`, without a controller that would advance the stages.
-async fn users_keep_their_versions(
-    release: &Path,
-    dir: TempDir,
-    recorded: &Failovers,
-) -> Result<()> {
-    let config = fs::read_to_string(release.join("envoy/minimal.yaml"))?;
-    let installation = Installation::without_controller(dir, config, &binaries::wasm()?).await?;
+async fn users_keep_their_versions(dir: TempDir, recorded: &Failovers) -> Result<()> {
+    let installation = Installation::from_last_known(dir).await?;
     // A try lets any user through, so its users are not fixed.
     for (service, failover) in recorded.iter().filter(|(name, _)| *name != "trying") {
         eventually(DEADLINE, "the users have their versions", async || {
@@ -89,8 +83,8 @@ async fn users_keep_their_versions(
     Ok(())
 }
 
-async fn failovers_finish(release: &Path, dir: TempDir, recorded: &Failovers) -> Result<()> {
-    let installation = Installation::start(dir, &release.join("envoy/envoy.yaml")).await?;
+async fn failovers_finish(dir: TempDir, recorded: &Failovers) -> Result<()> {
+    let installation = Installation::start(dir).await?;
     if let Some(failover) = recorded.get(LIMITED.0) {
         // The controller may have moved further users by now.
         let found = users_on_v2(&installation, LIMITED.0).await?;
@@ -130,7 +124,7 @@ pub(super) async fn record(release: &Path) -> Result<()> {
 /// The stable version fails its own users too whenever it gets more than it has room for.
 async fn record_limited(release: &Path) -> Result<()> {
     let dir = fixtures::with_policy("failovers.yaml")?;
-    let installation = Installation::start(dir, &release.join("envoy/envoy.yaml")).await?;
+    let installation = Installation::start(dir).await?;
     let (service, words) = LIMITED;
     eventually(DEADLINE, words, async || {
         users_asking_for(&installation, service, "v1").await?;
@@ -152,7 +146,7 @@ async fn record_limited(release: &Path) -> Result<()> {
 /// Brings about the longest stages first, so that they still last when the shortest begins.
 async fn record_stages(release: &Path) -> Result<()> {
     let dir = fixtures::with_policy("failovers.yaml")?;
-    let installation = Installation::start(dir, &release.join("envoy/envoy.yaml")).await?;
+    let installation = Installation::start(dir).await?;
     installation.v2().set_faults(Faults {
         fail: 1.0,
         ..Faults::default()

@@ -23,7 +23,7 @@ const SHOWN: usize = 20;
 /// Each release has tests of its own, so that they run in parallel. `make test` runs the module `latest`.
 macro_rules! replays {
     ($($module:ident: $release:literal $(+ $part:ident)*,)*) => {
-        pub(super) const RELEASES: &[&str] = &[$($release),*];
+        const RELEASES: &[&str] = &[$($release),*];
         /// What each release's folder holds.
         pub(super) const CONTENTS: &[&str] = &[$(concat!($release $(, " + ", stringify!($part))*)),*];
 
@@ -47,11 +47,6 @@ macro_rules! replays {
         #[tokio::test(flavor = "multi_thread")]
         async fn routes_commands_and_metrics_answer_as_released() -> Result<()> {
             check_archives($release, "scenario").await
-        }
-
-        #[tokio::test(flavor = "multi_thread")]
-        async fn envoy_configurations_route() -> Result<()> {
-            check_envoy_configurations($release).await
         }
     };
     (@init $release:literal) => {
@@ -134,7 +129,7 @@ async fn state_that_the_last_release_migrated_opens() -> Result<()> {
 async fn stored_declaration_reaches_the_verdict() -> Result<()> {
     let release = fixtures::root().join("5aaa92b");
     let dir = fixtures::unpack(&release.join("state.tar.gz"))?;
-    let mut installation = Installation::start(dir, &release.join("envoy/envoy.yaml")).await?;
+    let mut installation = Installation::start(dir).await?;
     installation.step("PROMOTE declared").await?;
     let promotions = "GET /v1/history?service=declared&kind=promoted";
     let verdict = installation.step(promotions).await?.text;
@@ -171,9 +166,7 @@ async fn check_last_known(releases: &[&str]) -> Result<()> {
         }
         let transcript: Transcript =
             serde_json::from_slice(&fs::read(dir.path().join(TRANSCRIPT))?)?;
-        let config = fs::read_to_string(release.join("envoy/minimal.yaml"))?;
-        let mut installation =
-            Installation::without_controller(dir, config, &binaries::wasm()?).await?;
+        let mut installation = Installation::from_last_known(dir).await?;
         installation
             .step(r#"ASK GET /export ~ "status":404"#)
             .await?;
@@ -208,25 +201,6 @@ fn released_policies_are_valid() -> Result<()> {
     Ok(())
 }
 
-async fn check_envoy_configurations(release: &str) -> Result<()> {
-    let release = fixtures::root().join(release);
-    for config in list(&release.join("envoy"), "")? {
-        let routes = async {
-            let dir = fixtures::unpack(&release.join("scenario.tar.gz"))?;
-            let installation = Installation::start(dir, &config).await?;
-            let answer = installation.ask("GET /shop/a x-api-version:v2.0").await?;
-            let served = [answer.get("status"), answer.get("version")];
-            ensure!(
-                served == [Some(&200.into()), Some(&"v2".into())],
-                "{answer}"
-            );
-            Ok(())
-        };
-        routes.await.context(config.display().to_string())?;
-    }
-    Ok(())
-}
-
 async fn check_archives(release: &str, prefix: &str) -> Result<()> {
     let mut report = String::new();
     let release = fixtures::root().join(release);
@@ -245,7 +219,7 @@ async fn replay(release: &Path, archive: &Path) -> Result<Vec<String>> {
     let dir = fixtures::unpack(archive)?;
     let transcript: Transcript = serde_json::from_slice(&fs::read(dir.path().join(TRANSCRIPT))?)?;
     let superseded = fs::read_to_string(release.join("superseded.txt")).unwrap_or_default();
-    let mut installation = Installation::start(dir, &release.join("envoy/envoy.yaml")).await?;
+    let mut installation = Installation::start(dir).await?;
     let mut broken = Vec::new();
     for (step, recorded) in transcript {
         let Some(step) = translated(&step) else {

@@ -8,8 +8,7 @@ use super::installation::Installation;
 /// Opens an archive and runs steps. Each answer has to contain its text.
 async fn expect(archive: &str, steps: &[(&str, &str)]) -> Result<()> {
     let dir = fixtures::unpack(&fixtures::root().join(archive))?;
-    let config = fixtures::root().join("2144a06/envoy/envoy.yaml");
-    let mut installation = Installation::start(dir, &config).await?;
+    let mut installation = Installation::start(dir).await?;
     for (step, expected) in steps {
         let outcome = installation.step(step).await?;
         ensure!(

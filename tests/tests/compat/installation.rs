@@ -7,20 +7,17 @@ use std::process::Command;
 use std::time::SystemTime;
 
 use anyhow::{Result, ensure};
-use ombre_tests::envoy::{CONTROLLER, Envoy, Listeners};
+use ombre_tests::envoy::{Envoy, Listeners};
 use ombre_tests::poll::{SOON, eventually};
 use ombre_tests::ports::Port;
 use ombre_tests::postgres::Postgres;
 use ombre_tests::process::{Group, Process};
 use ombre_tests::upstream::{Faults, Upstream};
-use ombre_tests::{access, binaries, http};
+use ombre_tests::{access, binaries, http, previous};
 use serde_json::Value;
 use tempfile::TempDir;
 
-use super::fixtures::{DUMP, output};
-
-/// Where the Envoys of 2df4c3a poll. `docs/operating/older-versions.md` has them replace it with the socket.
-const API: &str = "socket_address: { address: 127.0.0.1, port_value: 8600 }";
+use super::fixtures::{self, DUMP, output};
 
 /// The filter in a release's configurations.
 pub(super) const WASM: &str = "target/ombre.wasm";
@@ -42,12 +39,19 @@ pub(super) struct Installation {
 }
 
 impl Installation {
-    /// Starts with the policy, state directory or dump in `dir`, and with a release's configuration of Envoy.
-    pub(super) async fn start(dir: TempDir, config: &Path) -> Result<Self> {
-        Self::start_with(dir, fs::read_to_string(config)?, &binaries::wasm()?, "shop").await
+    /// Starts with the policy, state directory or dump in `dir`.
+    pub(super) async fn start(dir: TempDir) -> Result<Self> {
+        let config = fs::read_to_string(fixtures::root().join("envoy.yaml"))?;
+        Self::start_with(dir, config, &binaries::wasm()?, "shop").await
     }
 
-    /// The same with this filter, and with another name for the service of `/shop/a`.
+    /// Starts an Envoy that reads the `last-known` in `dir`, and no controller.
+    pub(super) async fn from_last_known(dir: TempDir) -> Result<Self> {
+        let config = fs::read_to_string(previous::folder().join("envoy/minimal.yaml"))?;
+        Self::without_controller(dir, config, &binaries::wasm()?).await
+    }
+
+    /// Starts with this configuration of Envoy and this filter. `service` is that of `/shop/a`.
     pub(super) async fn start_with(
         dir: TempDir,
         config: String,
@@ -60,11 +64,7 @@ impl Installation {
     }
 
     /// Starts everything but the controller.
-    pub(super) async fn without_controller(
-        dir: TempDir,
-        config: String,
-        filter: &Path,
-    ) -> Result<Self> {
+    async fn without_controller(dir: TempDir, config: String, filter: &Path) -> Result<Self> {
         let upstream = |version| Upstream::start(version, ([127, 0, 0, 1], 0).into());
         let upstreams = [
             upstream("v1").await?,
@@ -79,13 +79,9 @@ impl Installation {
         });
         let (api, listeners) = (Port::free()?, Listeners::free()?);
         let mut config = completed(config);
-        if serve_takes("--local-socket")? {
-            config = config.replace(API, CONTROLLER);
-        }
         for (example, address) in [
             (8080, listeners.traffic.address()),
             (9901, listeners.admin.address()),
-            (8600, api.address()),
             (9001, upstreams[0].address()),
             (9002, upstreams[1].address()),
             (9003, upstreams[0].address()),
@@ -206,7 +202,7 @@ fn completed(mut config: String) -> String {
         ("healthy", 9001),
         ("failing", 9004),
     ] {
-        if !config.contains(&format!("- name: {name}\n")) {
+        if !config.contains(&format!("\n    - name: {name}\n")) {
             let hosts = format!(
                 "[{{ lb_endpoints: [{{ endpoint: {{ {} }} }}] }}]",
                 address(port)

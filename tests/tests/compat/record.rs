@@ -26,9 +26,8 @@ const JUDGED: [&str; 5] = [
 #[ignore = "writes fixtures: run tests/compat/record"]
 async fn record() -> Result<()> {
     let release = fixtures::root().join(env::var("OMBRE_RECORD")?);
-    let config = release.join("envoy/envoy.yaml");
     let fresh = || fixtures::with_policy("policy.yaml");
-    let mut installation = Installation::start(fresh()?, &config).await?;
+    let mut installation = Installation::start(fresh()?).await?;
     let mut scenario = transcript(&mut installation, "scenario.txt").await?;
     // Timing decides which phases a fail-back passes. The stored history has their fields.
     for (_, facts) in &mut scenario {
@@ -39,7 +38,7 @@ async fn record() -> Result<()> {
     if serve_takes("--store")? {
         let dir = fresh()?;
         fs::write(dir.path().join(DUMP), "")?;
-        let mut installation = Installation::start(dir, &config).await?;
+        let mut installation = Installation::start(dir).await?;
         transcript(&mut installation, "scenario.txt").await?;
         store(installation, &release.join("state-postgres.tar.gz")).await?;
     }
@@ -48,7 +47,7 @@ async fn record() -> Result<()> {
     for earlier in fixtures::releases()?.iter().filter(|it| **it != release) {
         let dir = fixtures::unpack(&earlier.join("state.tar.gz"))?;
         let archive = release.join(format!("state-from-{}.tar.gz", fixtures::name(earlier)));
-        store(Installation::start(dir, &config).await?, &archive).await?;
+        store(Installation::start(dir).await?, &archive).await?;
     }
     Ok(())
 }

@@ -4,25 +4,24 @@ use std::os::unix::fs::symlink;
 use std::path::PathBuf;
 use std::{env, fs};
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 use ombre_tests::binaries;
 use ombre_tests::client::{Answer, Ask};
 use ombre_tests::envoy::Example;
 use ombre_tests::feed::Feed;
 use ombre_tests::load::{Load, Shot};
 use ombre_tests::poll::eventually;
-use ombre_tests::previous::gunzip;
+use ombre_tests::previous;
 use ombre_tests::release::{
-    CONNECTIONS, FAR, LONG, PACE, command, decisions_arrive, loaded, phase, text, transitions,
-    users,
+    CONNECTIONS, FAR, LONG, PACE, command, decisions_arrive, loaded, phase, prints, text,
+    transitions, users,
 };
 use ombre_tests::stack::{Setup, Stack};
 use ombre_tests::upstream::Faults;
 use ombre_tests::with_every_feed;
 use serde_json::{Value, json};
 
-use super::fixtures;
-use super::gate::RELEASES;
+use super::installation::WASM;
 
 const POLICY: &str = r#"apiVersion: ombre/v1
 services:
@@ -33,10 +32,6 @@ services:
     unit: [{ header: x-user-id }]
     rollout: { candidate: v2, weight: 0 }
 "#;
-
-fn last_release() -> Result<PathBuf> {
-    Ok(fixtures::root().join(RELEASES.last().context("no release")?))
-}
 
 fn policy(degrade: &str) -> String {
     format!("{POLICY}    degrade:\n      evidence: {{ interval: 250ms, judge: 500ms }}\n{degrade}")
@@ -49,7 +44,7 @@ async fn upgraded(
 ) -> Result<()> {
     let dir = tempfile::tempdir()?;
     let wasm = dir.path().join("released.wasm");
-    gunzip(&last_release()?.join("ombre.wasm.gz"), &wasm)?;
+    previous::write_filter(&wasm)?;
     Setup::new(policy)
         .feed(feed)
         .run(async |stack| {
@@ -185,24 +180,23 @@ async fn old_filter_confirms_a_coordinated_fail_back(feed: Feed) -> Result<()> {
     .await
 }
 
-/// The Envoy keeps the filter and the configuration of the last release throughout. `OMBRE_RELEASE_BIN` names the controller that runs
+/// The Envoy keeps the filter of the last release throughout. `OMBRE_RELEASE_BIN` names the controller that runs
 /// before the upgrade; without it, that is this build too.
 #[tokio::test(flavor = "multi_thread")]
 async fn released_envoy_loses_no_request_in_an_upgrade() -> Result<()> {
-    let (fixtures, dir) = (last_release()?, tempfile::tempdir()?);
+    let dir = tempfile::tempdir()?;
     let [wasm, program] = ["released.wasm", "ombre"].map(|name| dir.path().join(name));
-    gunzip(&fixtures.join("ombre.wasm.gz"), &wasm)?;
-    let config = fs::read_to_string(fixtures.join("envoy/envoy.yaml"))?;
-    let config = config.replace("target/ombre.wasm", &wasm.display().to_string());
+    previous::write_filter(&wasm)?;
     let released = env::var_os("OMBRE_RELEASE_BIN").map(PathBuf::from);
     symlink(released.map_or_else(binaries::ombre, Ok)?, &program)?;
     let policy =
         policy("    colors: { canary: v2 }\n").replace("weight: 0", "weight: 37, ramp: manual");
-    let setup = Setup::with_cluster_header(&policy)
+    let setup = Setup::new(&policy)
+        .example(Example::Specifier)
         .feed(Feed::File)
         .program(program.clone());
     setup
-        .edit(&Example::Full.template()?, &config)
+        .edit(WASM, &wasm.to_string_lossy())
         .run(async |stack| {
             let mut pinned = Vec::new();
             for user in users() {
@@ -218,6 +212,8 @@ async fn released_envoy_loses_no_request_in_an_upgrade() -> Result<()> {
             symlink(binaries::ombre()?, &program)?;
             stack.controller.restart()?;
             stack.controller.healthy().await?;
+            let named = "the filter of another release runs on envoy-1 (0.7.0)";
+            prints(stack, &["status"], named).await?;
             // This filter also reads the policies of the new controller.
             stack.change_policy(&policy).await?;
             loaded(stack).await?.stop().await?.check()?;

@@ -1,15 +1,10 @@
 //! `ombre experiment stop`, `ship` and `resume`, as users and the history see them.
 
-use std::fs;
-
 use anyhow::{Result, ensure};
-use ombre_tests::binaries;
-use ombre_tests::envoy::Example;
 use ombre_tests::feed::Feed;
 use ombre_tests::poll::{SOON, eventually};
-use ombre_tests::previous::gunzip;
 use ombre_tests::release::prints;
-use ombre_tests::stack::{Setup, Stack};
+use ombre_tests::stack::Stack;
 use ombre_tests::with_every_feed;
 use serde_json::json;
 
@@ -190,34 +185,4 @@ async fn route_goal_counts_after_ship_within_its_window() -> Result<()> {
         },
     )
     .await
-}
-
-mod wasm {
-    use super::*;
-
-    #[tokio::test]
-    async fn released_filter_assigns_and_follows_a_stop() -> Result<()> {
-        let (dir, fixtures) = (
-            tempfile::tempdir()?,
-            binaries::workspace().join("tests/compat/2144a06"),
-        );
-        let wasm = dir.path().join("released.wasm");
-        gunzip(&fixtures.join("ombre.wasm.gz"), &wasm)?;
-        let config = fs::read_to_string(fixtures.join("envoy/envoy.yaml"))?;
-        let config = config.replace("target/ombre.wasm", &wasm.display().to_string());
-        let setup = Setup::new(&policy(GOAL))
-            .feed(Feed::File)
-            .example(Example::Full);
-        let setup = setup.edit(&Example::Full.template()?, &config);
-        setup
-            .run(async |stack| {
-                let own = visit(stack, 0..60).await?;
-                ensure!(own.contains(&true) && own.contains(&false));
-                let results = ombre(stack, &["experiment", "results", "shop", "button"]).await?;
-                ensure!(results.contains("nothing was reported yet"), "{results}");
-                command(stack, &["stop", "green"]).await?;
-                users_get(stack, &[false; 60]).await
-            })
-            .await
-    }
 }

@@ -63,7 +63,7 @@ mod wasm {
         );
         let setup = Setup::new(&policy(""))
             .feed(Feed::File)
-            .example(Example::Entry);
+            .example(Example::Specifier);
         setup
             .edit(PLACE, &format!("{PLACE}{config}"))
             .run(async |stack| {

@@ -15,13 +15,6 @@ use tables::{CLUSTERS, address};
 use tokio::net::TcpListener;
 use world::World;
 
-/// What `init` writes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Form {
-    Specifier,
-    Twins,
-}
-
 /// The numbers of requests that have followed a decision.
 #[derive(Debug, Default)]
 struct Moved {
@@ -29,14 +22,12 @@ struct Moved {
     by_release: usize,
 }
 
-async fn adopt(seed: u64, form: Form, clusters: &[Value], moved: &mut Moved) -> Result<()> {
-    let mut world = World::start(seed, form, clusters).await?;
+async fn adopt(seed: u64, clusters: &[Value], moved: &mut Moved) -> Result<()> {
+    let mut world = World::start(seed, clusters).await?;
     world.adopt().await?;
     let alone = world.routes_as_before(None).await;
     alone.context("without a controller")?;
-    if form == Form::Specifier {
-        world.removal_restores().context("--remove")?;
-    }
+    world.removal_restores().context("--remove")?;
 
     let controller = world.serve().await?;
     let served = world.routes_as_before(Some(&controller)).await;
@@ -44,14 +35,12 @@ async fn adopt(seed: u64, form: Form, clusters: &[Value], moved: &mut Moved) -> 
     world.passes_doctor(&controller)?;
     let rolled_back = world.roll_back(&controller).await;
     moved.by_rollback += rolled_back.context("after a rollback")?;
-    if form == Form::Specifier {
-        drop(controller);
-        moved.by_release += world.release().await.context("at 100%")?;
-    }
+    drop(controller);
+    moved.by_release += world.release().await.context("at 100%")?;
     Ok(())
 }
 
-async fn adopt_all(seeds: Range<u64>, form: Form) -> Result<()> {
+async fn adopt_all(seeds: Range<u64>) -> Result<()> {
     let cluster = |name: &str, port| {
         let endpoint = json!({ "endpoint": { "address": address(port) } });
         json!({ "name": name, "load_assignment": { "cluster_name": name, "endpoints": [{ "lb_endpoints": [endpoint] }] } })
@@ -68,11 +57,11 @@ async fn adopt_all(seeds: Range<u64>, form: Form) -> Result<()> {
 
     let mut moved = Moved::default();
     for seed in seeds {
-        let adopted = adopt(seed, form, &clusters, &mut moved).await;
+        let adopted = adopt(seed, &clusters, &mut moved).await;
         adopted.with_context(|| format!("seed {seed}"))?;
     }
     ensure!(
-        moved.by_rollback > 0 && (moved.by_release > 0 || form == Form::Twins),
+        moved.by_rollback > 0 && moved.by_release > 0,
         "too few routes were adopted: {moved:?}"
     );
     Ok(())
@@ -80,7 +69,7 @@ async fn adopt_all(seeds: Range<u64>, form: Form) -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn init_moves_no_request() -> Result<()> {
-    adopt_all(0..1, Form::Specifier).await
+    adopt_all(0..1).await
 }
 
 mod long {
@@ -92,11 +81,6 @@ mod long {
     async fn init_moves_no_request_of_many_tables() -> Result<()> {
         let seeds = std::env::var("OMBRE_SEEDS").unwrap_or_else(|_| "1..40".to_owned());
         let (first, end) = seeds.split_once("..").context("write it like `1..40`")?;
-        adopt_all(first.parse()?..end.parse()?, Form::Specifier).await
-    }
-
-    #[tokio::test(flavor = "multi_thread")]
-    async fn twins_move_no_request_of_many_tables() -> Result<()> {
-        adopt_all(0..40, Form::Twins).await
+        adopt_all(first.parse()?..end.parse()?).await
     }
 }

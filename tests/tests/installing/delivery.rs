@@ -40,7 +40,7 @@ enum Socket<'a> {
 
 /// The configuration that users copy, with the documented cluster for TLS.
 fn template(name: &str, certificates: &Path, socket: &Socket) -> Result<String> {
-    let text = Example::Full.template()?;
+    let text = Example::Specifier.template()?;
     let path = binaries::workspace().join("envoy/controller-over-tls.yaml");
     let (_, cluster) = text
         .split_once("    - name: ombre_controller")
@@ -82,14 +82,14 @@ fn template(name: &str, certificates: &Path, socket: &Socket) -> Result<String> 
             other
         }
     };
-    ensure!(text.contains("  id: envoy-1\n"), "no name to replace");
-    let text = text.replace("  id: envoy-1\n", &format!("  id: {name}\n"));
+    ensure!(text.contains("id: envoy-1"), "no name to replace");
+    let text = text.replace("id: envoy-1", &format!("id: {name}"));
     let text = text.replacen(cluster, &other, 1);
     let Socket::Token(token) = socket else {
         return Ok(text);
     };
     let config = "\"cluster\": \"ombre_controller\"";
-    ensure!(text.contains(config), "no configuration of the poller");
+    ensure!(text.contains(config), "no configuration of the filter");
     Ok(text.replace(config, &format!("{config}, \"token\": \"{token}\"")))
 }
 
@@ -177,7 +177,9 @@ async fn delivery_port_serves_only_known_certificates() -> Result<()> {
         ["--delivery-tls-key", &path("server.key")],
         ["--delivery-tls-client-ca", &path("clients.pem")],
     ];
-    let setup = Setup::with_cluster_header(POLICY).arguments(serving.as_flattened());
+    let setup = Setup::new(POLICY)
+        .unbound()
+        .arguments(serving.as_flattened());
     setup
         .run(async |stack| {
             let afar = Socket::Tls(Some("good"));
@@ -260,7 +262,8 @@ async fn delivery_port_serves_only_known_certificates() -> Result<()> {
 async fn envoy_without_certificate_needs_a_token() -> Result<()> {
     let port = Port::free()?;
     let address = port.address();
-    Setup::with_cluster_header(POLICY)
+    Setup::new(POLICY)
+        .unbound()
         .arguments(&["--delivery-listen", &address.to_string()])
         .run(async |stack| {
             let token = Socket::Token(stack.controller.token());

@@ -8,7 +8,6 @@ use std::process::Command;
 use anyhow::{Result, ensure};
 use ombre_tests::binaries;
 use ombre_tests::clock::Clock;
-use ombre_tests::envoy::Example;
 use ombre_tests::poll::eventually;
 use ombre_tests::release::LONG;
 use ombre_tests::stack::{Setup, Stack};
@@ -18,7 +17,7 @@ const POLICY: &str = r#"apiVersion: ombre/v1
 services:
   - name: shop
     routes: [{ name: pages, path: "/shop/{*rest}" }]
-    versions: [{ name: v1, cluster: my_service }, { name: v2, cluster: demo_v2 }]
+    versions: [{ name: v1, cluster: demo_v1 }, { name: v2, cluster: demo_v2 }]
     default: v1
     unit: [mint]
     rollout: { candidate: v2, weight: 10 }
@@ -35,15 +34,6 @@ fn doctor(stack: &Stack, more: &[&str]) -> Result<String> {
     Ok(String::from_utf8_lossy(&output.stdout).into_owned())
 }
 
-/// A configuration without the text from one mark to before another.
-fn without(config: &str, from: &str, to: &str) -> Result<String> {
-    let found = config.split_once(from).and_then(|(before, rest)| {
-        let (_, after) = rest.split_once(to)?;
-        Some(format!("{before}{to}{after}"))
-    });
-    found.ok_or_else(|| anyhow::anyhow!("there is no {from:?} and {to:?}"))
-}
-
 #[tokio::test(flavor = "multi_thread")]
 async fn doctor_names_clocks_and_the_own_certificate() -> Result<()> {
     let dir = tempfile::tempdir()?;
@@ -51,7 +41,7 @@ async fn doctor_names_clocks_and_the_own_certificate() -> Result<()> {
     let [cert, key] =
         ["old.pem", "old.key"].map(|name| dir.path().join(name).display().to_string());
     let setup = Setup::new(POLICY)
-        .example(Example::EightPlaces)
+        .statistics()
         .arguments(&["--delivery-listen", "127.0.0.1:0"])
         .arguments(&["--delivery-tls-cert", &cert, "--delivery-tls-key", &key]);
     setup
@@ -75,13 +65,10 @@ async fn doctor_names_clocks_and_the_own_certificate() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn init_writes_a_policy_that_fits_the_envoy() -> Result<()> {
-    let setup = Setup::new(POLICY).example(Example::EightPlaces);
+    let setup = Setup::new(POLICY).statistics();
     setup
         .run(async |stack| {
-            let plain = stack
-                .envoy
-                .config()?
-                .replace("cluster_header: x-ombre-cluster", "cluster: my_service");
+            let plain = fs::read_to_string(stack.dir().join("plain.yaml"))?;
             stack.envoy.restart_with(&plain)?;
             stack.envoy.ready().await?;
             let (dir, admin) = (tempfile::tempdir()?, stack.envoy.admin().to_string());
@@ -102,20 +89,20 @@ async fn init_writes_a_policy_that_fits_the_envoy() -> Result<()> {
                 );
             }
             let policy = fs::read_to_string(dir.path().join("policy.yaml"))?;
-            ensure!(policy.contains("- name: my_service"), "{policy}");
+            ensure!(policy.contains("- name: demo"), "{policy}");
             Ok(())
         })
         .await
 }
 
 mod long {
+    use serde_json::{Value, json};
+
     use super::*;
 
     #[tokio::test(flavor = "multi_thread")]
-    async fn doctor_names_every_missing_place() -> Result<()> {
-        let setup = Setup::new(POLICY)
-            .example(Example::EightPlaces)
-            .admin(String::new());
+    async fn doctor_names_every_missing_part() -> Result<()> {
+        let setup = Setup::new(POLICY).statistics().admin(String::new());
         setup
             .run(async |stack| {
                 eventually(LONG, "all is well", async || {
@@ -136,11 +123,8 @@ mod long {
                 let excluded = "stats_config:\n  stats_matcher: { exclusion_list: { patterns: [{ suffix: upstream_rq_completed }] } }\n";
                 let clusters = "  clusters:\n";
                 for (piece, other, expected) in [
-                    ("id: envoy-1", "id: ''", "(place [1]"),
-                    ("normalize_path: true", "normalize_path: false", "(place [3]"),
-                    ("{ prefix: x-ombre-,", "{ prefix: y-ombre-,", "(place [4]"),
-                    ("cluster_header: x-ombre-cluster", "cluster: my_service", "(place [6]"),
-                    (r#""ombre_controller""#, r#""another""#, "(place [7]"),
+                    ("cluster_specifier_plugin: shop", "cluster: demo_v1", "no route has ombre's cluster specifier"),
+                    (r#""ombre_controller""#, r#""another""#, "`another` is missing"),
                     ("stats_config:\n", excluded, "no statistics upstream_rq_completed"),
                     (clusters, &format!("{clusters}{old}"), "ended.pem` has expired"),
                 ] {
@@ -150,28 +134,18 @@ mod long {
                     let found = doctor(stack, &[])?;
                     ensure!(found.contains(expected), "{piece:?}: {found}");
                 }
-                let wasm = binaries::wasm()?.display().to_string();
-                let vm = format!(
-                    "{{ vm_id: ombre, runtime: envoy.wasm.runtime.v8, code: {{ local: {{ filename: {wasm} }} }} }}"
-                );
-                for (from, to, expected) in [
-                    ("# [2] The poller", "# [8]", "(place [2]"),
-                    ("                  # [5] The filter", "                  # Counts failed", "has the filter `ombre.wasm`"),
-                    ("                  # Counts failed", "                  - name: envoy.filters.http.router", "`envoy.filters.http.grpc_stats` is missing"),
-                    ("# [8] Optional statistics", "# The limits of `degrade`", "(place [8]"),
-                ] {
-                    let config = without(&config, from, to)?.replace("*ombre_vm", &vm);
-                    stack.envoy.restart_with(&config)?;
-                    stack.envoy.ready().await?;
-                    // A running controller remembers the statistics of the process before for a minute.
-                    stack.controller.restart()?;
-                    eventually(LONG, "it is named", async || {
-                        let found = doctor(stack, &[])?;
-                        ensure!(found.contains(expected), "{from:?}: {found}");
-                        Ok(())
-                    })
-                    .await?;
-                }
+                let mut parsed: Value = serde_saphyr::from_str(&config)?;
+                parsed["stats_sinks"] = json!([]);
+                stack.envoy.restart_with(&parsed.to_string())?;
+                stack.envoy.ready().await?;
+                // A running controller remembers the statistics of the process before for a minute.
+                stack.controller.restart()?;
+                eventually(LONG, "it is named", async || {
+                    let found = doctor(stack, &[])?;
+                    ensure!(found.contains("`ombre init --statistics`"), "{found}");
+                    Ok(())
+                })
+                .await?;
                 stack.controller.kill()?;
                 let found = doctor(stack, &[])?;
                 ensure!(found.contains("Fix: the controller:"), "{found}");
@@ -185,14 +159,14 @@ mod long {
         let names = async |stack: &Stack, expected: bool| {
             eventually(LONG, "the status follows Envoy", async || {
                 let found = String::from_utf8(stack.controller.cli(&["status"])?.output()?.stdout)?;
-                for text in ["default cluster `gone`", "`demo_v2` speaks HTTP/2"] {
+                for text in ["fall back to `gone`", "`demo_v2` speaks HTTP/2"] {
                     ensure!(found.contains(text) == expected, "{text:?}: {found}");
                 }
                 Ok(())
             })
             .await
         };
-        let setup = Setup::new(POLICY).example(Example::EightPlaces);
+        let setup = Setup::new(POLICY).statistics();
         setup
             .run(async |stack| {
                 let cluster = "    - name: demo_v2\n";
@@ -200,14 +174,14 @@ mod long {
                     cluster,
                     &format!("{cluster}      http2_protocol_options: {{}}\n"),
                 );
-                let bad = without(
-                    &good,
-                    "# Counts failed",
-                    "- name: envoy.filters.http.router",
-                )?;
-                stack
-                    .envoy
-                    .restart_with(&bad.replace("value: my_service", "value: gone"))?;
+                let mut bad: Value = serde_saphyr::from_str(&good)?;
+                let filters = findings::manager(&mut bad)["http_filters"].as_array_mut();
+                filters
+                    .expect("filters")
+                    .retain(|it| it["name"] != "ombre_grpc_stats");
+                findings::matcher(&mut bad)["on_no_match"]["action"]["typed_config"]["cluster"] =
+                    json!("gone");
+                stack.envoy.restart_with(&bad.to_string())?;
                 names(stack, true).await?;
                 stack.envoy.restart_with(&good)?;
                 names(stack, false).await

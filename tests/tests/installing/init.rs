@@ -25,7 +25,6 @@ mod cap;
 mod chain;
 mod clients;
 mod container;
-mod conversion;
 mod evidence;
 mod expiry;
 mod harm;
@@ -380,11 +379,6 @@ async fn files_come_back_and_mistakes_are_explained() -> Result<()> {
     );
     refuses(
         "ombre-envoy.yaml",
-        &["--twins"],
-        "has cluster specifiers already",
-    )?;
-    refuses(
-        "ombre-envoy.yaml",
         &["--versions", "shop_v1,other"],
         "only applies to a new policy",
     )?;
@@ -468,13 +462,14 @@ async fn files_are_found_under_the_path_that_envoy_sees() -> Result<()> {
     Ok(())
 }
 
-async fn rollback_of_weights_holds(options: &[&str]) -> Result<()> {
+#[tokio::test(flavor = "multi_thread")]
+async fn rollback_holds_after_a_restart_without_controller() -> Result<()> {
     let (mut site, page) = (Site::new(&["shop_v1", "shop_v2"]).await?, Ask::get("/"));
     let weights = json!({ "clusters": [{ "name": "shop_v1", "weight": 70 }, { "name": "shop_v2", "weight": 30 }] });
     let routes =
         table(&json!([{ "match": { "prefix": "/" }, "route": { "weighted_clusters": weights } }]));
     site.configure(&[listener(site.traffic, json!({ "route_config": routes }))])?;
-    site.init("envoy.yaml", options)?;
+    site.init("envoy.yaml", &[])?;
     site.serve().await?;
     site.run_envoy("ombre-envoy.yaml").await?;
     site.is_served_by(&page, &["shop_v1", "shop_v2"]).await?;
@@ -500,16 +495,4 @@ async fn rollback_of_weights_holds(options: &[&str]) -> Result<()> {
         );
     }
     Ok(())
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn rollback_holds_after_a_restart_without_controller() -> Result<()> {
-    rollback_of_weights_holds(&[]).await
-}
-
-mod long {
-    #[tokio::test(flavor = "multi_thread")]
-    async fn rollback_of_twins_holds_after_a_restart() -> anyhow::Result<()> {
-        super::rollback_of_weights_holds(&["--twins"]).await
-    }
 }

@@ -25,9 +25,7 @@ services:
 "#;
 
 fn setup(feed: Feed) -> Setup {
-    Setup::with_cluster_header(POLICY)
-        .feed(feed)
-        .filter(FilterKind::Module)
+    Setup::new(POLICY).feed(feed).filter(FilterKind::Module)
 }
 
 fn load(stack: &Stack) -> Result<Load> {
@@ -75,7 +73,7 @@ fn native_example_differs_only_in_poller_and_filter() -> Result<()> {
             .filter(|line| !line.is_empty() && !line.trim().starts_with('#'));
         lines.map(str::to_owned).collect()
     };
-    let converted = module::in_place_of_wasm(&Example::Full.template()?)?;
+    let converted = module::in_place_of_wasm(&Example::Specifier.template()?)?;
     assert_eq!(settings(Example::Native.template()?), settings(converted));
     Ok(())
 }
@@ -85,7 +83,7 @@ fn envoy_validates_the_configuration_of_the_module() -> Result<()> {
     for (piece, other, code, message) in [
         ("", "", 0, ""),
         (r#""node": "envoy-1", "#, "", 1, "missing field `node`"),
-        ("_cluster_only", "", 1, "unknown field `routes_by`"),
+        (r#""specifier""#, r#""twins""#, 1, "unknown field `twins`"),
     ] {
         let config = Example::Native.template()?.replace(piece, other);
         let mut envoy = Command::new(binaries::envoy()?);
@@ -141,9 +139,7 @@ async fn one_controller_serves_both_filters_over_xds() -> Result<()> {
 
 #[tokio::test]
 async fn envoy_without_the_library_says_so_and_serves() -> Result<()> {
-    let run = Setup::with_cluster_header(POLICY)
-        .feed(Feed::Sotw)
-        .filter(FilterKind::Wasm);
+    let run = Setup::new(POLICY).feed(Feed::Sotw).filter(FilterKind::Wasm);
     let run = run
         .environment(module::SEARCH_PATH, "/nowhere")
         .run(async |stack| {
@@ -161,85 +157,82 @@ async fn envoy_without_the_library_says_so_and_serves() -> Result<()> {
 
 #[tokio::test]
 async fn reloaded_listeners_keep_the_policy_of_the_poller() -> Result<()> {
-    let run = setup(Feed::File).run(async |stack| {
-        let config = stack.envoy.config()?;
-        let (head, rest) = config
-            .split_once("  listeners:\n")
-            .context("no listeners")?;
-        let (listener, clusters) = rest.split_once("  clusters:\n").context("no clusters")?;
-        let path = stack.dir().join("lds.yaml");
-        let save = |number: u64| {
-            let typed = "- \"@type\": type.googleapis.com/envoy.config.listener.v3.Listener\n     ";
-            let listener = listener
-                .replacen('-', typed, 1)
-                .replace("3600s", &format!("{}s", 3600 + number));
-            std::fs::write(
-                path.with_extension("new"),
-                format!("resources:\n{listener}"),
-            )?;
-            std::fs::rename(path.with_extension("new"), &path)
-        };
-        save(0)?;
-        let lds = json!({ "lds_config": { "path_config_source": { "path": path } } });
-        stack.envoy.restart_with(&format!(
-            "{head}  clusters:\n{clusters}dynamic_resources: {lds}\n"
-        ))?;
-        stack.envoy.ready().await?;
-        stack.in_force().await?;
-        stack.controller.kill()?;
-        let reloads = async {
-            for number in 1..=10 {
-                save(number)?;
-                eventually(LONG, "Envoy has the listener", async || {
-                    ensure!(
-                        stack
-                            .envoy
-                            .sum("listener_manager.listener_modified")
-                            .await?
-                            == number
-                    );
-                    Ok(())
-                })
-                .await?;
-                serves(stack).await?;
+    let run = setup(Feed::File)
+        .example(Example::Native)
+        .run(async |stack| {
+            let config = stack.envoy.config()?;
+            let (head, rest) = config
+                .split_once("  listeners:\n")
+                .context("no listeners")?;
+            let (listener, clusters) = rest.split_once("  clusters:\n").context("no clusters")?;
+            let path = stack.dir().join("lds.yaml");
+            let save = |number: u64| {
+                let typed =
+                    "- \"@type\": type.googleapis.com/envoy.config.listener.v3.Listener\n     ";
+                let listener = listener
+                    .replacen('-', typed, 1)
+                    .replace("15s", &format!("{}s", 15 + number));
+                std::fs::write(
+                    path.with_extension("new"),
+                    format!("resources:\n{listener}"),
+                )?;
+                std::fs::rename(path.with_extension("new"), &path)
+            };
+            save(0)?;
+            let lds = json!({ "lds_config": { "path_config_source": { "path": path } } });
+            stack.envoy.restart_with(&format!(
+                "{head}  clusters:\n{clusters}dynamic_resources: {lds}\n"
+            ))?;
+            stack.envoy.ready().await?;
+            stack.in_force().await?;
+            stack.controller.kill()?;
+            let reloads = async {
+                for number in 1..=10 {
+                    save(number)?;
+                    eventually(LONG, "Envoy has the listener", async || {
+                        ensure!(
+                            stack
+                                .envoy
+                                .sum("listener_manager.listener_modified")
+                                .await?
+                                == number
+                        );
+                        Ok(())
+                    })
+                    .await?;
+                    serves(stack).await?;
+                }
+                Ok(())
+            };
+            // Only new connections get the new listener.
+            let clients = async {
+                loop {
+                    let answer = ask(stack.envoy.address(), &Ask::get("/shop/a")).await?;
+                    ensure!(answer.echo()?.version == "v2", "{}", answer.seen());
+                }
+            };
+            tokio::select! {
+                done = reloads => done,
+                lost = clients => lost,
             }
-            Ok(())
-        };
-        // Only new connections get the new listener.
-        let clients = async {
-            loop {
-                let answer = ask(stack.envoy.address(), &Ask::get("/shop/a")).await?;
-                ensure!(answer.echo()?.version == "v2", "{}", answer.seen());
-            }
-        };
-        tokio::select! {
-            done = reloads => done,
-            lost = clients => lost,
-        }
-    });
+        });
     run.await
 }
 
 #[tokio::test]
-async fn doctor_finds_wrong_options_of_the_module() -> Result<()> {
-    let by_decision = "{ prefix: /, headers: [{ name: x-ombre-decision, present_match: true }] }";
-    let run = setup(Feed::File).run(async |stack| {
-        let admin = format!("http://{}", stack.envoy.admin());
-        let doctor = ["doctor", "--envoy-admin", &admin];
-        let found = String::from_utf8(stack.controller.cli(&doctor)?.output()?.stdout)?;
-        ensure!(
-            ["(place [", "`node`", "routes_by"]
-                .iter()
-                .all(|it| !found.contains(it)),
-            "{found}"
-        );
-        let config = stack.envoy.config()?.replace("{ prefix: / }", by_decision);
-        stack
-            .envoy
-            .restart_with(&config.replace(r#""envoy-1""#, r#""other""#))?;
-        prints(stack, &doctor, "has the `node` `other`").await?;
-        prints(stack, &doctor, "remove `routes_by_cluster_only`").await
-    });
+async fn doctor_finds_a_wrong_node_of_the_poller() -> Result<()> {
+    let run = setup(Feed::File)
+        .example(Example::Native)
+        .run(async |stack| {
+            let admin = format!("http://{}", stack.envoy.admin());
+            let doctor = ["doctor", "--envoy-admin", &admin];
+            prints(stack, &doctor, "is configured correctly").await?;
+            let config = stack.envoy.config()?;
+            stack
+                .envoy
+                .restart_with(&config.replace(r#""envoy-1""#, r#""other""#))?;
+            prints(stack, &doctor, "has the `node` `other`").await
+        });
     run.await
 }
 

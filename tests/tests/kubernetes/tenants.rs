@@ -72,6 +72,14 @@ async fn bad_specs_say_why(shop: &Shop) -> Result<()> {
     shop.shows("shop/sibling", "Stable Stable").await?;
     api.delete(Kind::RELEASE, "shop", "sibling").await?;
     shop.shows(CHECKOUT, "Stable Stable").await?;
+    // If the CRD lacked this field, the API server would prune it, and the rollout would start.
+    shop.apply(&format!(
+        "{CANARY}, deployments: {{ stable: a, candidate: b }}"
+    ))
+    .await?;
+    let status = shop.shows(CHECKOUT, "Stable Refused").await?;
+    assert!(message(&status).contains("with a `workload`"), "{status}");
+    shop.serves_only("stable").await?;
     shop.apply(CANARY).await?;
     shop.shows(CHECKOUT, "Progressing AtShare").await?;
     Ok(())
@@ -151,10 +159,10 @@ async fn other_namespace_takes_nothing(shop: &Shop) -> Result<()> {
 }
 
 async fn example_is_accepted(shop: &Shop) -> Result<()> {
-    let page = fs::read_to_string(binaries::workspace().join("docs/envoy/older-setups.md"))?;
+    let page = fs::read_to_string(binaries::workspace().join("docs/kubernetes/releases.md"))?;
     let mut blocks = page.split("```").filter_map(|it| it.strip_prefix("yaml"));
     let example = blocks
-        .find(|it| it.contains("kind: Release"))
+        .find(|it| it.contains("versions:"))
         .context("no example")?;
     let mut example: Value = serde_saphyr::from_str(example)?;
     example["metadata"]["name"] = json!("example");
@@ -170,7 +178,7 @@ async fn example_is_accepted(shop: &Shop) -> Result<()> {
         shop.cluster.api.apply(&service).await?;
     }
     shop.cluster.api.apply(&example).await?;
-    shop.shows("shop/example", "Stable DeploymentNotFound")
+    shop.shows("shop/example", "Progressing Progressing")
         .await?;
     Ok(())
 }

@@ -141,11 +141,11 @@ async fn starting_envoy_never_answers_with_error() -> Result<()> {
 
 #[tokio::test]
 async fn envoy_without_controller_uses_default_cluster() -> Result<()> {
-    let closed = Setup::with_cluster_header(&policy("v2")).environment("DISABLE_ROUTES", "/admin");
+    let closed = Setup::new(&policy("v2")).environment("DISABLE_ROUTES", "/admin");
     closed
         .run(async |stack| {
             stack.controller.kill()?;
-            stack.envoy.kill()?;
+            stack.controller.forget_last_known()?;
             stack.envoy.restart()?;
             stack.envoy.ready().await?;
             let admin = stack.ask(&Ask::get("/admin/users")).await?;

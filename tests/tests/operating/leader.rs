@@ -98,7 +98,9 @@ mod long {
         let database = database()?;
         let url = database.url();
         let policy = format!("{SHOP}    rollout: {{ candidate: v2, weight: 10 }}\n");
-        let setup = Setup::with_cluster_header(&policy).arguments(&["--store", &url]);
+        let setup = Setup::new(&policy)
+            .statistics()
+            .arguments(&["--store", &url]);
         setup
             .run(async |stack| {
                 let second =

@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use ombre_tests::client::Ask;
-use ombre_tests::envoy::Example;
 use ombre_tests::load::{Load, Shot};
 use ombre_tests::poll::{SOON, eventually};
 use ombre_tests::stack::{Stack, marked};
@@ -109,8 +108,6 @@ mod long {
     #[tokio::test]
     async fn policy_changes_under_load_lose_no_request() -> Result<()> {
         Stack::with(&policy(0), async |stack| {
-            // A bound service also takes the requests that match none of its routes.
-            let unmatched = (!Example::of_environment().has_specifier()).then_some("v1");
             let shots = vec![
                 Shot::new(
                     "accept-v1",
@@ -129,7 +126,7 @@ mod long {
                     Ask::get("/shop/a").header("x-envoy-traffic-color", "canary-v2"),
                     Some("v2"),
                 ),
-                Shot::new("no-route", Ask::get("/elsewhere"), unmatched),
+                Shot::new("no-route", Ask::get("/elsewhere"), None),
                 Shot::new("default", Ask::get("/shop/a"), None),
                 Shot::new(
                     "moving",
@@ -167,11 +164,7 @@ mod long {
                     "{label}: {sent} sent, {v1} and {v2} arrived"
                 );
                 let version = label.rsplit_once('-').map(|(_, version)| version);
-                match if label == "no-route" {
-                    unmatched
-                } else {
-                    version
-                } {
+                match version {
                     Some("v1") => ensure!(v2 == 0, "{label}: {v2} arrived at v2"),
                     Some("v2") => ensure!(v1 == 0, "{label}: {v1} arrived at v1"),
                     _ => ensure!(

@@ -1,7 +1,6 @@
 //! Envoy counts critical routes by themselves, and a step waits for their requests.
 
-use anyhow::{Context, Result, ensure};
-use ombre_tests::binaries;
+use anyhow::{Result, ensure};
 use ombre_tests::client::Ask;
 use ombre_tests::feed::Feed;
 use ombre_tests::load::{Load, Shot};
@@ -28,29 +27,6 @@ services:
       evidence: { interval: 250ms, judge: 500ms, short: 6s, window: 6s, longest: 12s, stale: 3s }
       guards: { ask_after: 5m }
 "#;
-
-/// The routes of `docs/envoy/older-setups.md` for users with their own configuration of Envoy.
-fn counted_routes() -> Result<String> {
-    let page = std::fs::read_to_string(binaries::workspace().join("docs/envoy/older-setups.md"))?;
-    let block = page.split_once("```yaml envoy\n");
-    let block = block.and_then(|(_, rest)| rest.split_once("```"));
-    let (block, _) = block.context("the page has no such block")?;
-    let lines = block
-        .lines()
-        .map(|line| format!("                        {line}\n"));
-    Ok(lines.collect())
-}
-
-fn setup(feed: Feed) -> Result<Setup> {
-    let setup = Setup::with_cluster_header(POLICY).feed(feed);
-    Ok(match feed {
-        Feed::File => {
-            let routes = "                      routes:\n";
-            setup.edit(routes, &format!("{routes}{}", counted_routes()?))
-        }
-        Feed::Sotw | Feed::Delta => setup,
-    })
-}
 
 fn purchase(user: u32) -> Ask {
     Ask::new("POST", "/shop/purchases").header("x-user-id", user.to_string())
@@ -90,7 +66,7 @@ async fn step_waits_for_purchases(feed: Feed) -> Result<()> {
         ensure!(done.pointer("/share") == Some(&json!(100)), "{done:#}");
         load.stop().await?.check()
     };
-    setup(feed)?.run(waiting).await
+    Stack::fed(feed, POLICY, waiting).await
 }
 
 #[tokio::test]
@@ -103,7 +79,7 @@ async fn envoy_that_does_not_count_a_critical_route_is_named() -> Result<()> {
             ensure!(held(&now, "unknown evidence"), "{now:#}");
             let all = stack.controller.json("/v1/services").await?;
             let error = text(&all, "/sources/0/error");
-            ensure!(error.contains("`stat_prefix: purchases@v1`"), "{all:#}");
+            ensure!(error.contains("`purchases@v1` is not counted"), "{all:#}");
             Ok(())
         })
         .await?;
@@ -115,7 +91,8 @@ async fn envoy_that_does_not_count_a_critical_route_is_named() -> Result<()> {
 /// Envoy counts a request in one virtual cluster only, and those are for cohorts.
 #[tokio::test]
 async fn purchases_count_for_their_cohort_too() -> Result<()> {
-    setup(Feed::Sotw)?
+    Setup::new(POLICY)
+        .feed(Feed::Sotw)
         .run(async |stack| {
             for user in 0..9 {
                 stack.ask(&purchase(user)).await?;

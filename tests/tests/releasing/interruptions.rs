@@ -211,7 +211,9 @@ fn far(stack: &Stack, feed: Feed, link: &Link, log: &Upstream) -> Result<Envoy> 
     let listeners = Listeners::free()?;
     let config = if feed == Feed::File {
         Config::Example {
-            template: Example::Full.template()?.replace("id: envoy-1", "id: far"),
+            template: Example::Specifier
+                .template()?
+                .replace("id: envoy-1", "id: far"),
             controller: ControllerAddress::Local(link.path().to_owned()),
             stable: stack.v1.address(),
             canary: stack.v2.address(),

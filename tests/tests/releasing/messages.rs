@@ -29,7 +29,7 @@ fn moved(text: &str) -> Result<&str> {
 #[tokio::test]
 async fn commands_say_what_happens_from_the_first_edit_to_the_last() -> Result<()> {
     let parked = format!("{SHOP}    rollout: {{ candidate: v2, weight: 0 }}\n");
-    let setup = Setup::new(&parked).example(Example::Entry);
+    let setup = Setup::new(&parked).example(Example::Specifier).unbound();
     setup
         .run(async |stack| {
             // N2, N11, N15.

@@ -2,7 +2,6 @@
 
 mod counting;
 mod differences;
-mod diversions;
 mod exemplars;
 pub(crate) mod judging;
 mod successes;

@@ -11,9 +11,9 @@ use ombre_tests::release::{
 use ombre_tests::stack::{Setup, Stack};
 use ombre_tests::upstream::{Faults, Upstream};
 
-const ROUTE: &str = "route: { cluster_header: x-ombre-cluster, timeout: 15s }";
-/// The mirror policy of `docs/releasing/safeguards.md`. `installed` runs it behind a cluster specifier.
-const COPYING: &str = "route: { cluster_header: x-ombre-cluster, timeout: 15s, request_mirror_policies: [{ cluster_header: x-ombre-shadow, disable_shadow_host_suffix_append: true }] }";
+const ROUTE: &str = "route: { cluster: demo_v1, timeout: 15s }";
+/// The mirror policy of `docs/releasing/safeguards.md`.
+const COPYING: &str = "route: { cluster: demo_v1, timeout: 15s, request_mirror_policies: [{ cluster_header: x-ombre-shadow, disable_shadow_host_suffix_append: true }] }";
 
 fn policy() -> String {
     format!(
@@ -49,7 +49,7 @@ async fn fails_in_the_shadow(stack: &mut Stack) -> Result<()> {
 
 #[tokio::test]
 async fn candidate_that_fails_in_the_shadow_is_seen_by_nobody() -> Result<()> {
-    let setup = Setup::with_cluster_header(&policy()).edit(ROUTE, COPYING);
+    let setup = Setup::new(&policy()).statistics().edit(ROUTE, COPYING);
     setup.run(fails_in_the_shadow).await
 }
 
@@ -63,7 +63,7 @@ async fn candidate_that_serves_in_the_shadow_gets_users() -> Result<()> {
     // Envoy has no statistics of this route.
     let critical = policy().replace("name: pages,", "name: pages, critical: true,");
     ensure!(critical != policy());
-    let setup = Setup::with_cluster_header(&critical).edit(ROUTE, COPYING);
+    let setup = Setup::new(&critical).statistics().edit(ROUTE, COPYING);
     setup
         .run(async |stack| {
             phase(stack, "verifying").await?;

@@ -274,7 +274,8 @@ mod long {
             run(stack, "release shop --idle --wait", 0, "v1\n").await?;
             load.stop().await?.check()
         };
-        Setup::with_cluster_header(&quick_policy("watch: 1s"))
+        Setup::new(&quick_policy("watch: 1s"))
+            .statistics()
             .feed(Feed::File)
             .arguments(&store)
             .run(check)

@@ -35,7 +35,8 @@ const THREE: &str = "{ name: v1, cluster: demo_v1 }, { name: v2, cluster: demo_v
 #[tokio::test]
 async fn next_candidate_takes_nothing_from_the_last_one() -> Result<()> {
     let first = policy(TWO, "v1", "candidate: v2, weight: 10, ramp: manual");
-    Setup::with_cluster_header(&first)
+    Setup::new(&first)
+        .unbound()
         .run(async |stack| {
             set_weight(stack, 100.0).await?;
             // `default` was left as it was: nearly everybody would go back to v1.

@@ -11,6 +11,7 @@ use ombre_language::explain::{Explanation, Question, explain};
 use ombre_plan::active::ActivePlan;
 use ombre_plan::token::STAGE_HEADER;
 use ombre_tests::client::{Answer, Ask, Connection};
+use ombre_tests::feed::Feed;
 use ombre_tests::release::{FAR, set_weight};
 use ombre_tests::stack::{Setup, Stack};
 use serde_json::json;
@@ -267,7 +268,7 @@ fn compare(active: &mut ActivePlan, question: &Question, answer: &Answer) -> Res
         "it went to {}",
         echo.version
     );
-    ensure!(echo.header("x-ombre-cluster") == Some(cluster));
+    ensure!(echo.header("x-ombre-cluster") == explained.cluster.as_deref());
     ensure!(echo.method == question.method);
     let path = due.get(":path").copied().flatten();
     ensure!(
@@ -379,7 +380,8 @@ async fn explain_and_envoy_agree_on_random_requests() -> Result<()> {
         Ok(text) => text.parse().context("OMBRE_AGREEMENT_REQUESTS")?,
         Err(_) => DEFAULT_REQUESTS,
     };
-    Setup::with_cluster_header(POLICY)
+    Setup::new(POLICY)
+        .feed(Feed::Sotw)
         .run(async |stack| {
             decide(stack).await?;
             let document = Arc::new(stack.controller.document("policy").await?);

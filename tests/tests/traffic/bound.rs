@@ -120,7 +120,7 @@ async fn forged_header_chooses_nothing() -> Result<()> {
                 is_from(&stack.ask(&forged(secret)).await?, "v1")?;
             }
             if default_filter() == FilterKind::Wasm {
-                let mut crashed = crate::older_setups::twins::crashes::crash(stack).await?;
+                let mut crashed = crate::operating::entry::crashes::crash(stack).await?;
                 let answer = crashed.ask(&forged("a-guess")).await?;
                 is_from(&answer, "v1")?;
                 ensure!(answer.decision("route").is_none(), "{}", answer.seen());

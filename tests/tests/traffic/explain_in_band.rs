@@ -58,7 +58,8 @@ fn explanation(answer: &Answer) -> Result<Explanation> {
 }
 
 async fn traced_request_gets_its_explanation(feed: Feed) -> Result<()> {
-    Setup::with_cluster_header(&policy())
+    Setup::new(&policy())
+        .unbound()
         .feed(feed)
         .run(async |stack| {
             let answer = stack.ask(&traced("/api/v2/a")).await?;

@@ -205,7 +205,7 @@ async fn hostile_requests_do_not_crash_the_filter() -> Result<()> {
                 200,
                 Some("v2"),
             ),
-            // envoy.yaml allows 96 KiB of headers. Larger requests get a 431.
+            // Envoy answers larger headers with 431.
             (
                 "a header of 60 KB",
                 page().header("x-anything", "x".repeat(60_000)),
@@ -262,8 +262,19 @@ async fn hostile_requests_do_not_crash_the_filter() -> Result<()> {
 }
 
 #[tokio::test]
-async fn forged_ombre_headers_are_removed() -> Result<()> {
-    Setup::with_cluster_header(POLICY)
+async fn filter_removes_forged_ombre_headers() -> Result<()> {
+    forged_headers_are_removed(Feed::File).await
+}
+
+#[tokio::test]
+async fn listener_over_xds_removes_forged_ombre_headers() -> Result<()> {
+    forged_headers_are_removed(Feed::Sotw).await
+}
+
+async fn forged_headers_are_removed(feed: Feed) -> Result<()> {
+    Setup::new(POLICY)
+        .feed(feed)
+        .unbound()
         .run(async |stack| {
             let forged = [
                 ("x-ombre-cluster", "demo_v2"),
@@ -275,11 +286,10 @@ async fn forged_ombre_headers_are_removed() -> Result<()> {
                 // CGI and similar interfaces read these like the names with hyphens.
                 ("x_ombre_group", "forged"),
                 ("X-Ombre_Features", "forged"),
-                ("x_env_stage", "forged"),
+                ("x_ombre_stage", "forged"),
             ];
-            // Over xDS a route has the default cluster, and no header.
-            let default = stack.xds().is_err().then_some("demo_v1");
-            for (path, cluster) in [("/shop/a", Some("demo_v1")), ("/elsewhere", default)] {
+            let chosen = (feed != Feed::File).then_some("demo_v1");
+            for (path, cluster) in [("/shop/a", chosen), ("/elsewhere", None)] {
                 let ask = forged.iter().fold(
                     Ask::get(path).header("x-user-id", "bob"),
                     |ask, (name, value)| ask.header(name, value),
@@ -374,7 +384,8 @@ async fn random_header_bytes_do_not_crash_the_filter() -> Result<()> {
 
 #[tokio::test]
 async fn envoy_refuses_malformed_requests() -> Result<()> {
-    Setup::with_cluster_header(POLICY)
+    Setup::new(POLICY)
+        .feed(Feed::Sotw)
         .run(async |stack| {
             let before = stack.envoy.vms().await?;
             for (name, bytes) in [
@@ -464,20 +475,18 @@ async fn upgrade_cannot_name_headers_of_ombre() -> Result<()> {
     let manager = "stat_prefix: traffic\n";
     let upgrades =
         format!("{manager}                upgrade_configs: [{{ upgrade_type: websocket }}]\n");
-    let added = "response_headers_to_add:\n";
-    let mut shown = added.to_owned();
-    for name in ["connection", "upgrade", "x-ombre-cluster", "x-stage-token"] {
+    let added = "route_config:\n";
+    let mut shown = format!("{added}                  response_headers_to_add:\n");
+    for name in ["connection", "upgrade", "x-ombre-version", "x-stage-token"] {
         shown.push_str(&format!(
             "                    - header: {{ key: x-seen-{name}, value: \"%REQ({name})%\" }}\n"
         ));
     }
-    let upgrading = Setup::with_cluster_header(POLICY)
-        .feed(Feed::File)
-        .edit(manager, &upgrades);
+    let upgrading = Setup::new(POLICY).feed(Feed::File).edit(manager, &upgrades);
     let upgrading = upgrading.edit(added, &shown);
     upgrading
         .run(async |stack| {
-            let named = "upgrade, x-ombre-cluster, x-env-stage, x-stage-token";
+            let named = "upgrade, x-ombre-version, x-env-stage, x-stage-token";
             let ask = page()
                 .header("connection", named)
                 .header("upgrade", "websocket")
@@ -486,7 +495,7 @@ async fn upgrade_cannot_name_headers_of_ombre() -> Result<()> {
             for (name, expected) in [
                 ("x-seen-connection", Some("upgrade")),
                 ("x-seen-upgrade", Some("websocket")),
-                ("x-seen-x-ombre-cluster", Some("demo_v1")),
+                ("x-seen-x-ombre-version", Some("v1.0")),
                 ("x-seen-x-stage-token", None),
             ] {
                 ensure!(answer.header(name) == expected, "{name}: {}", answer.seen());

@@ -150,18 +150,13 @@ mod long {
     async fn two_hops_with_cookies_of_their_own_are_stable() -> Result<()> {
         let policy = recipes::policy("Several services that set cookies", "")?;
         Stack::with(&policy, async |second| {
-            let cluster = format!(
-                "  clusters:\n    - name: second\n      type: STATIC\n      load_assignment:\n        cluster_name: second\n        endpoints: [{{ lb_endpoints: [{{ endpoint: {{ address: {{ socket_address: {{ address: 127.0.0.1, port_value: {} }} }} }} }}] }}]\n",
-                second.envoy.address().port()
-            );
+            let port = format!("port_value: {} ", second.envoy.address().port());
             let edge = policy.replace("shop_visitor", "edge_visitor");
-            let setup = Setup::with_cluster_header(&edge)
-                .edit("cluster_header: x-ombre-cluster", "cluster: second")
-                .edit("  clusters:\n", &cluster);
+            let setup = Setup::new(&edge)
+                .edit("port_value: 9001 ", &port)
+                .edit("port_value: 9002 ", &port);
             setup
                 .run(async |first| {
-                    // The second Envoy may have answered for the first one until now.
-                    first.change_policy(&edge).await?;
                     for visitor in 0..VISITORS {
                         let answer = first.ask(&Ask::get("/")).await?;
                         let cookies = answer.all("set-cookie");

@@ -16,6 +16,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use ombre_tests::client::Answer;
+use ombre_tests::feed::Feed;
 use ombre_tests::poll::{SOON, eventually};
 use ombre_tests::stack::{Setup, Stack};
 use proptest::collection::vec;
@@ -65,7 +66,7 @@ async fn publish(stack: &Stack, yaml: &str) -> Result<()> {
         anyhow::Ok(envoys.pointer("/envoys/0/applied/policy").cloned())
     };
     let before = applied().await?;
-    stack.write_policy(yaml.as_bytes())?;
+    stack.write_policy(format!("{yaml}\n{}", stack.sections()).as_bytes())?;
     eventually(SOON, "Envoy has the policy", async || {
         let now = applied().await?;
         ensure!(now != before, "{now:?}\n{yaml}");
@@ -162,7 +163,8 @@ async fn difference(wire: &mut Wire, model: &Model, request: &Request) -> Result
 async fn run(policies: usize, change: impl Fn(&mut Model)) -> Result<Found> {
     let mut runner = TestRunner::deterministic();
     let mut found = Found::default();
-    Setup::with_cluster_header("apiVersion: ombre/v1\nservices:")
+    Setup::new("apiVersion: ombre/v1\nservices:")
+        .feed(Feed::Sotw)
         .run(async |stack| {
             let mut wire = Wire::open(stack.envoy.address()).await?;
             for number in 0..policies {

@@ -3,6 +3,7 @@
 
 use anyhow::{Context, Result, ensure};
 use ombre_tests::client::Ask;
+use ombre_tests::feed::Feed;
 use ombre_tests::stack::{Setup, Stack};
 use ombre_tests::upstream::{Echo, Forwarded, Relay};
 
@@ -203,7 +204,8 @@ async fn client_cannot_smuggle_a_color_past_a_service() -> Result<()> {
 
 #[tokio::test]
 async fn request_id_address_and_path_are_forwarded() -> Result<()> {
-    Setup::with_cluster_header(POLICY)
+    Setup::new(POLICY)
+        .feed(Feed::Sotw)
         .run(async |stack| {
             let id = "11111111-2222-3333-4444-555555555555";
             let ask = Ask::get("/front/x").header("x-request-id", id);

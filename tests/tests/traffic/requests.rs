@@ -6,6 +6,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use futures_util::future::try_join_all;
 use ombre_tests::client::{Answer, Ask, ask};
+use ombre_tests::feed::Feed;
 use ombre_tests::poll::{SOON, eventually};
 use ombre_tests::stack::{Setup, Stack};
 use serde_json::json;
@@ -343,7 +344,8 @@ async fn methods_of_webdav_have_routes_and_do_not_all_write() -> Result<()> {
 #[tokio::test]
 async fn upstream_learns_the_prefix_that_was_cut() -> Result<()> {
     let fields = r#"routes: [{ name: cut, path: "/shop/{*rest}", rewrite: "/{rest}" }]"#;
-    Setup::with_cluster_header(&policy(fields))
+    Setup::new(&policy(fields))
+        .feed(Feed::Sotw)
         .run(async |stack| {
             let echo = stack.ask(&Ask::get("/shop/cart?a=b")).await?.echo()?;
             ensure!(echo.path == "/cart?a=b", "{}", echo.path);
@@ -361,7 +363,8 @@ async fn upstream_learns_the_prefix_that_was_cut() -> Result<()> {
 async fn head_and_preflights_go_where_the_real_request_goes() -> Result<()> {
     let fields = r#"routes: [{ name: read, methods: [GET], path: "/items/{id}" }, { name: write, methods: [PUT, DELETE], path: "/items/{id}" }, { name: own, methods: [OPTIONS], path: /own }]
         rollout: { candidate: v2, weight: 100 }"#;
-    Setup::with_cluster_header(&policy(fields))
+    Setup::new(&policy(fields))
+        .unbound()
         .run(async |stack| {
             let asks_for = |method: &str, path: &str| {
                 let origin =

@@ -323,7 +323,7 @@ async fn colors_decide_and_invalid_colors_are_dropped(feed: Feed) -> Result<()> 
 }
 
 async fn decision_is_sent_to_upstream_and_client(feed: Feed) -> Result<()> {
-    Setup::with_cluster_header(SHOP)
+    Setup::new(SHOP)
         .feed(feed)
         .run(async |stack| {
             let ask = page()
@@ -339,7 +339,7 @@ async fn decision_is_sent_to_upstream_and_client(feed: Feed) -> Result<()> {
                 ("x-envoy-traffic-color", Some("canary-v2")),
                 ("x-ombre-stage", Some("canary")),
                 ("x-ombre-build-id", Some("bld-b71c004")),
-                ("x-ombre-cluster", Some("demo_v2")),
+                ("x-ombre-cluster", (feed != Feed::File).then_some("demo_v2")),
                 ("x-ombre-group", None),
             ] {
                 if got(name) != due {
@@ -370,7 +370,7 @@ async fn decision_is_sent_to_upstream_and_client(feed: Feed) -> Result<()> {
 
 async fn most_specific_route_decides(feed: Feed) -> Result<()> {
     // A bound service also takes the requests that match none of its routes.
-    let rest = (feed == Feed::File && Example::of_environment().has_specifier()).then_some("shop");
+    let rest = (feed == Feed::File).then_some("shop");
     Stack::fed(feed, SHOP, async |stack| {
         for (name, ask, due) in [
             ("the rest", page(), Some("pages")),
@@ -432,34 +432,25 @@ async fn most_specific_route_decides(feed: Feed) -> Result<()> {
     .await
 }
 
-/// A path, its route, and the path that the upstream gets when it is another one.
-const PATHS: [(&str, Option<&str>, Option<&str>); 9] = [
-    ("/api/v4/projects/group%2Fproject", Some("project"), None),
-    ("/api/v4/projects/group%2fproject/", Some("projects"), None),
-    ("/api/v4/projects/group/project", Some("projects"), None),
-    ("/s3/a//b", Some("s3"), None),
-    ("/s3//a%2F%2Fb//", Some("s3"), None),
-    ("//s3/a", Some("s3"), None),
-    ("/s3;v=1/a;b", Some("s3"), None),
-    (
-        "/moved/x%2Fy//z?q=//",
-        Some("moved"),
-        Some("/s3/x%2Fy//z?q=//"),
-    ),
-    ("/other//a%2Fb", None, None),
+/// A path, and its route.
+const PATHS: [(&str, Option<&str>); 8] = [
+    ("/api/v4/projects/group%2Fproject", Some("project")),
+    ("/api/v4/projects/group%2fproject/", Some("projects")),
+    ("/api/v4/projects/group/project", Some("projects")),
+    ("/s3/a//b", Some("s3")),
+    ("/s3//a%2F%2Fb//", Some("s3")),
+    ("//s3/a", Some("s3")),
+    ("/s3;v=1/a;b", Some("s3")),
+    ("/other//a%2Fb", None),
 ];
 
 async fn check_paths(stack: &Stack, headers: &[(&str, &str)]) -> Result<()> {
-    for (path, route, due) in PATHS {
+    for (path, route) in PATHS {
         let ask = headers
             .iter()
             .fold(Ask::get(path), |ask, (name, value)| ask.header(name, value));
         let answer = stack.ask(&ask).await?;
-        ensure!(
-            answer.echo()?.path == due.unwrap_or(path),
-            "{path}: {}",
-            answer.seen()
-        );
+        ensure!(answer.echo()?.path == path, "{path}: {}", answer.seen());
         ensure!(
             answer.decision("route") == route,
             "{path}: {}",
@@ -470,26 +461,49 @@ async fn check_paths(stack: &Stack, headers: &[(&str, &str)]) -> Result<()> {
 }
 
 /// The policy of `PATHS`.
-fn projects(cluster: &str) -> String {
-    format!(
-        r#"apiVersion: ombre/v1
+const PROJECTS: &str = r#"apiVersion: ombre/v1
 services:
   - name: projects
     routes:
-      - {{ name: project, path: "/api/v4/projects/{{id}}" }}
-      - {{ name: projects, path: "/api/v4/projects/{{*rest}}" }}
-      - {{ name: s3, path: "/s3/{{*key}}" }}
-      - {{ name: moved, path: "/moved/{{*key}}", rewrite: "/s3/{{key}}" }}
-    versions: [{{ name: v1, cluster: {cluster} }}]
+      - { name: project, path: "/api/v4/projects/{id}" }
+      - { name: projects, path: "/api/v4/projects/{*rest}" }
+      - { name: s3, path: "/s3/{*key}" }
+    versions: [{ name: v1, cluster: demo_v1 }]
     default: v1
-"#
-    )
-}
+"#;
 
 async fn upstream_gets_the_path_as_it_was_sent(feed: Feed) -> Result<()> {
-    Setup::with_cluster_header(&projects("demo_v1"))
-        .feed(feed)
-        .run(async |stack| check_paths(stack, &[]).await)
+    Stack::fed(feed, PROJECTS, async |stack| check_paths(stack, &[]).await).await
+}
+
+#[tokio::test]
+async fn rewrite_over_xds_keeps_the_rest_of_the_path() -> Result<()> {
+    let moved =
+        "      - { name: moved, path: '/moved/{*key}', rewrite: '/s3/{key}' }\n    versions:";
+    Stack::fed(
+        Feed::Sotw,
+        &PROJECTS.replace("    versions:", moved),
+        async |stack| {
+            let answer = stack.ask(&Ask::get("/moved/x%2Fy//z?q=//")).await?;
+            ensure!(
+                answer.echo()?.path == "/s3/x%2Fy//z?q=//",
+                "{}",
+                answer.seen()
+            );
+            check_paths(stack, &[]).await
+        },
+    )
+    .await
+}
+
+#[tokio::test]
+async fn lifecycle_example_keeps_the_path() -> Result<()> {
+    // The credentials demo:demo.
+    let known = ("authorization", "Basic ZGVtbzpkZW1v");
+    let lifecycle = Setup::new(PROJECTS).example(Example::Lifecycle);
+    lifecycle
+        .header(known.0, known.1)
+        .run(async |stack| check_paths(stack, &[known]).await)
         .await
 }
 
@@ -566,29 +580,7 @@ with_every_feed!(
     unknown_version_is_refused_if_policy_says_so,
     colors_decide_and_invalid_colors_are_dropped,
     most_specific_route_decides,
-    rollout_adds_users_and_removes_none
+    rollout_adds_users_and_removes_none,
+    decision_is_sent_to_upstream_and_client,
+    upstream_gets_the_path_as_it_was_sent
 );
-
-mod cluster_header {
-    use super::*;
-
-    with_every_feed!(
-        decision_is_sent_to_upstream_and_client,
-        upstream_gets_the_path_as_it_was_sent
-    );
-
-    #[tokio::test]
-    async fn every_example_keeps_the_path() -> Result<()> {
-        let minimal = Setup::new(&projects("my_service")).example(Example::EightPlaces);
-        minimal
-            .run(async |stack| check_paths(stack, &[]).await)
-            .await?;
-        // The credentials demo:demo.
-        let known = ("authorization", "Basic ZGVtbzpkZW1v");
-        let lifecycle = Setup::new(&projects("demo_v1")).example(Example::Lifecycle);
-        lifecycle
-            .header(known.0, known.1)
-            .run(async |stack| check_paths(stack, &[known]).await)
-            .await
-    }
-}

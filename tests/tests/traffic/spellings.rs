@@ -13,7 +13,7 @@ services:
     routes:
       - { name: private, path: "/private/{*rest}" }
       - { name: files, path: "/{*rest}" }
-    versions: [{ name: v1, cluster: tomcat }, { name: v2, cluster: nginx }]
+    versions: [{ name: v1, cluster: demo_v1 }, { name: v2, cluster: demo_v2 }]
     default: v1
 "#;
 
@@ -56,18 +56,6 @@ const SPELLINGS: [&str; 33] = [
 
 const SECRET: &str = "the secret file";
 
-/// The servers as clusters of Envoy.
-fn clusters(servers: [(&str, &FileServer); 2]) -> String {
-    let cluster = |(name, server): (&str, &FileServer)| {
-        let port = server.address().port();
-        format!(
-            "    - name: {name}\n      type: STATIC\n      load_assignment:\n        cluster_name: {name}\n        \
-             endpoints: [{{ lb_endpoints: [{{ endpoint: {{ address: {{ socket_address: {{ address: 127.0.0.1, port_value: {port} }} }} }} }}] }}]\n"
-        )
-    };
-    servers.map(cluster).concat()
-}
-
 /// The spellings by which the server at this version sends the file.
 async fn read_by(stack: &Stack, version: &str, folder: &str) -> Result<Vec<String>> {
     let mut found = Vec::new();
@@ -98,10 +86,10 @@ mod long {
         for server in [&mut tomcat, &mut nginx] {
             server.ready("/open/secret").await?;
         }
-        let controller = "    - name: ombre_controller\n";
-        let clusters = clusters([("tomcat", &tomcat), ("nginx", &nginx)]) + controller;
-        Setup::with_cluster_header(POLICY)
-            .edit(controller, &clusters)
+        let port = |server: &FileServer| format!("port_value: {} ", server.address().port());
+        Setup::new(POLICY)
+            .edit("port_value: 9001 ", &port(&tomcat))
+            .edit("port_value: 9002 ", &port(&nginx))
             .environment("DISABLE_ROUTES", "/admin")
             .run(async |stack| {
                 stack

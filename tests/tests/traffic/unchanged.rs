@@ -328,7 +328,7 @@ const REQUESTS: [Request; 46] = [
     ),
 ];
 
-/// An Envoy without ombre, with the same settings for requests as `envoy/envoy.yaml`.
+/// An Envoy without ombre, with the same settings for requests as a listener over xDS.
 fn plain(listeners: &Listeners, upstream: u16) -> String {
     let socket =
         |port: u16| format!("{{ socket_address: {{ address: 127.0.0.1, port_value: {port} }} }}");

@@ -104,7 +104,7 @@ pub(super) fn of(
         };
         let program = build.as_ref().and_then(|build| build.controller.as_deref());
         let document = match program {
-            Some(program) => delivery::sealed_by(program, &policies::without_json(&text))?,
+            Some(program) => delivery::sealed_by(program, &text)?,
             None => delivery::sealed(text)?,
         };
         let name = case.controller();
@@ -112,11 +112,9 @@ pub(super) fn of(
             &name,
             Some(delivery::start(document, successes.clone())?),
         ));
-        pollers.push(match case.vm(&files) {
-            Some(_) if case.frame.is_entry() => continue,
-            Some(vm) => wasm_poller(&name, &vm),
-            None => module_poller(&name, &case.vm_id()),
-        });
+        if matches!(case.kind, Kind::Module { .. }) {
+            pollers.push(module_poller(&name, &case.vm_id()));
+        }
     }
     let pairs = cases.iter().zip(ports);
     let listeners: Vec<Value> = pairs
@@ -134,19 +132,6 @@ fn module_poller(cluster: &str, library: &str) -> Value {
         "@type": "type.googleapis.com/envoy.extensions.bootstrap.dynamic_modules.v3.DynamicModuleBootstrapExtension",
         "dynamic_module_config": { "name": library },
         "extension_config": string_value(&json!({ "cluster": cluster, "node": "bench" })),
-    }})
-}
-
-fn wasm_poller(cluster: &str, vm: &Value) -> Value {
-    json!({ "name": "envoy.bootstrap.wasm", "typed_config": {
-        "@type": "type.googleapis.com/envoy.extensions.wasm.v3.WasmService",
-        "singleton": true,
-        "config": {
-            "name": format!("poller-{cluster}"),
-            "root_id": "poller",
-            "configuration": string_value(&json!({ "cluster": cluster })),
-            "vm_config": vm,
-        },
     }})
 }
 
@@ -183,7 +168,7 @@ fn api_calls() -> Value {
     }}])
 }
 
-/// A listener as in `envoy/envoy.yaml`, without the settings that no case needs.
+/// A listener as over xDS, without the settings that no case needs.
 fn listener(case: &Case, port: &Port, files: &Files<'_>) -> Value {
     let header_mutation = json!([{ "name": "guard", "typed_config": {
         "@type": "type.googleapis.com/envoy.extensions.http.early_header_mutation.header_mutation.v3.HeaderMutation",
@@ -212,12 +197,9 @@ fn listener(case: &Case, port: &Port, files: &Files<'_>) -> Value {
         }
         Frame::None | Frame::Weighted => (json!([]), json!([]), json!([])),
         Frame::Full => (header_mutation, response_headers, json!([])),
-        Frame::Guard => (header_mutation, json!([]), json!([])),
-        Frame::Twins(_)
-        | Frame::Specifier(_)
-        | Frame::Marked
-        | Frame::NoService
-        | Frame::Unmanaged => (json!([]), json!([]), json!(["x-ombre-route"])),
+        Frame::Specifier(_) | Frame::Marked | Frame::NoService | Frame::Unmanaged => {
+            (json!([]), json!([]), json!(["x-ombre-route"]))
+        }
     };
     let router = json!({ "name": "router", "typed_config": { "@type": "type.googleapis.com/envoy.extensions.filters.http.router.v3.Router" } });
     let filters: Vec<Value> = case.filter(files).into_iter().chain([router]).collect();

@@ -112,8 +112,8 @@ function Uncounted({ envoys }: { envoys: string[] }) {
   if (envoys.length > MOST_ENVOYS) names.push(`and ${envoys.length - MOST_ENVOYS} more`);
   return (
     <p class="notice plain">
-      The filter of <a href="#/envoys">{plural(envoys.length, "Envoy")}</a> is too old to count requests between
-      releases, or to move them. Upgrade it on <Verbatim text={names.join(", ")} />.
+      The reports of <a href="#/envoys">{plural(envoys.length, "Envoy")}</a> do not arrive, so requests between releases
+      are not counted or moved there. Check the log of <Verbatim text={names.join(", ")} />.
     </p>
   );
 }

@@ -63,20 +63,10 @@ impl Item<Objects> for Release {
 }
 
 fn deployment(object: &Object) -> Deployment {
-    let [spec, status] =
-        [object.spec(), object.status()].map(|it| serde_json::from_str(it).unwrap_or_default());
-    let mut deployment = Deployment::new(
-        object.metadata.generation.unwrap_or_default(),
-        &spec,
-        &status,
-    );
-    deployment.record = object
-        .metadata
-        .annotations
-        .as_ref()
-        .and_then(|all| all.get(RECORD))
-        .cloned();
-    deployment
+    let annotations = object.metadata.annotations.as_ref();
+    Deployment {
+        record: annotations.and_then(|all| all.get(RECORD).cloned()),
+    }
 }
 
 impl Item<Objects> for Deployment {

@@ -3,7 +3,7 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::document::in_release;
-use crate::testing::{DEPLOYMENTS, World, key};
+use crate::testing::{WORKLOAD, World, key};
 
 fn problems(world: &mut World) -> String {
     let desired = world.settle();
@@ -170,18 +170,6 @@ fn bad_spec_is_named_and_the_last_good_one_stays() {
             "references a file",
         ),
         (
-            "deployments: { stable: a, candidate: a }".to_owned(),
-            "spec.deployments: names one Deployment twice",
-        ),
-        (
-            format!("{DEPLOYMENTS}, rollout: null"),
-            "spec.deployments: needs a `rollout`",
-        ),
-        (
-            format!("{DEPLOYMENTS}, degrade: {{ sync_log: {{}} }}"),
-            "spec.deployments: returns users",
-        ),
-        (
             format!("allow: [{}]", "a".repeat(300_000)),
             "spec: has more than 256 KiB",
         ),
@@ -196,47 +184,36 @@ fn bad_spec_is_named_and_the_last_good_one_stays() {
     }
 }
 
+/// 0.7.0 has stored the document of a Release with two `deployments`, in each of its states.
 #[test]
-fn candidate_gets_nothing_until_its_rollout_is_complete() {
-    let mut world = World::new("envoy-gateway");
-    world.apply(&format!("{DEPLOYMENTS}, colors: {{ beta: candidate }}"));
-    for (stable, candidate, is_released) in [
-        ("a", "a", false),
-        ("a", "b~", false),
-        ("a", "b", true),
-        ("b", "b", false),
+fn release_with_deployments_is_refused_and_moves_no_user() {
+    let build = json!({ "revision": "b", "image": "shop:2", "attempt": "11" });
+    for (track, candidate, releases) in [
+        (json!({ "settled": "a" }), "checkout", 0),
+        (json!({ "waiting": build }), "checkout", 0),
+        (json!({ "releasing": build }), "checkout-next", 1),
     ] {
-        world.deploy(stable, candidate);
+        let mut world = World::new("envoy-gateway");
+        world.apply("colors: { beta: candidate }");
         world.settle();
-        let second = if is_released {
-            "checkout-next"
-        } else {
-            "checkout"
-        };
-        assert_eq!(
-            clusters(&world),
-            ["checkout", second].map(|it| format!("{it}.shop.svc:80"))
+        let mut origin = json!(Origin::of(&world.in_force[1].text).unwrap());
+        origin["spec"]["deployments"] = json!({ "stable": "a", "candidate": "b" });
+        origin["track"] = track;
+        world.in_force[1].text = format!("# {origin}\n");
+        world.apply("colors: { beta: candidate }, deployments: { stable: a, candidate: b }");
+        let found = problems(&mut world);
+        assert!(
+            found.contains("spec.deployments: is no longer supported"),
+            "{found}"
         );
-        assert_eq!(
-            world.policy().releases().len(),
-            usize::from(is_released),
-            "{candidate}"
-        );
-    }
-}
+        let expected = ["checkout", candidate].map(|it| format!("{it}.shop.svc:80"));
+        assert_eq!(clusters(&world), expected);
+        assert_eq!(world.policy().releases().len(), releases, "{origin}");
 
-#[test]
-fn deployments_are_followed_under_a_bad_spec() {
-    let mut world = World::new("istio");
-    world.apply(DEPLOYMENTS);
-    world.deploy("a", "b");
-    world.settle();
-    world.apply("default: v9");
-    world.settle();
-    assert_eq!(world.policy().releases().len(), 1);
-    world.deploy("a", "c~");
-    world.settle();
-    assert_eq!(world.policy().releases().len(), 0);
+        world.apply(WORKLOAD);
+        assert_eq!(problems(&mut world), "");
+        assert_eq!(world.policy().releases().len(), 0);
+    }
 }
 
 #[test]
@@ -268,27 +245,23 @@ fn deleted_service_loses_its_address() {
 #[test]
 fn idle_candidate_is_no_warning() {
     let mut world = World::new("istio");
-    world.apply(DEPLOYMENTS);
+    world.apply(WORKLOAD);
     world.settle();
     let loaded = ombre_language::load::load_text(&world.in_force[1].text).unwrap();
     assert_eq!(loaded.warnings, []);
 }
 
 #[test]
-fn degrade_to_is_kept_while_a_version_has_its_own_pods() {
+fn degrade_to_of_a_version_needs_degrade() {
     let versions = "versions: [
         { name: stable, service: { name: checkout, port: 80 } },
         { name: candidate, service: { name: checkout-next, port: 80 }, degrade_to: stable },
         { name: v2, service: { name: checkout-v2, port: 80 }, degrade_to: stable }]";
     let mut world = World::new("istio");
-    world.apply(&format!("{DEPLOYMENTS}, {versions}"));
-    for (candidate, releases, degradable) in [("a", 0, 1), ("b", 1, 2)] {
-        world.deploy("a", candidate);
-        assert_eq!(problems(&mut world), "");
-        assert_eq!(world.policy().releases().len(), releases);
-        let (_origin, policy) = world.in_force[1].text.split_once('\n').unwrap();
-        assert_eq!(policy.matches("degrade_to").count(), degradable);
-    }
+    world.apply(versions);
+    assert_eq!(problems(&mut world), "");
+    let (_origin, policy) = world.in_force[1].text.split_once('\n').unwrap();
+    assert_eq!(policy.matches("degrade_to").count(), 2);
     world.apply(&format!("degrade: null, {versions}"));
     assert!(problems(&mut world).contains("spec.versions[2].degrade_to: needs `degrade`"));
 }

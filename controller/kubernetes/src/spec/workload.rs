@@ -95,11 +95,8 @@ impl Workload {
 
     fn check(&self, spec: &Map<String, Value>) -> Result<(), (&'static str, &'static str)> {
         let name = &self.deployment;
-        if let Some(path) = [".deployments", ".default"]
-            .into_iter()
-            .find(|path| spec.contains_key(path.trim_start_matches('.')))
-        {
-            Err((path, "cannot be combined with `workload`: remove it"))
+        if spec.contains_key("default") {
+            Err((".default", "cannot be combined with `workload`: remove it"))
         } else if spec.get("versions").is_some_and(|it| *it != json!([])) {
             Err((
                 ".versions",

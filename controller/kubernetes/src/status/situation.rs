@@ -1,16 +1,12 @@
-//! Where a Release stands, by its document, its Deployments and the release loop.
+//! Where a Release stands, by its document and the release loop.
 
 use ombre_plan::share::Share;
 use ombre_release::machine::PhaseName;
 
 use super::observed::{FaultKind, Inspection, Outlook, Phase, Progress, Report, Revision};
-use crate::deployment::{Deployment, Rollout};
 use crate::document::Origin;
-use crate::names::Key;
-use crate::objects::Objects;
-use crate::reconcile::pair;
-use crate::spec::{Deployments, Spec};
-use crate::track::{Pair, Track};
+use crate::spec::Spec;
+use crate::track::Track;
 
 const NEEDS_ATTENTION: &str = "NeedsAttention";
 pub(crate) const NOT_ISOLATED: &str = "NotIsolated";
@@ -42,12 +38,7 @@ pub(super) struct Situation {
 }
 
 impl Situation {
-    pub(super) fn of(
-        key: &Key,
-        origin: Option<&Origin>,
-        objects: &Objects,
-        progress: Option<&Progress>,
-    ) -> Self {
+    pub(super) fn of(origin: Option<&Origin>, progress: Option<&Progress>) -> Self {
         let mut situation = Self {
             phase: Phase::Refused,
             share: Share::ZERO,
@@ -90,13 +81,6 @@ impl Situation {
                 );
             }
             None => {}
-        }
-        if let (Some(names), Some(pair), Some(track)) =
-            (&spec.deployments, pair(key, spec, objects), track)
-        {
-            situation.follow_track(names, pair, track);
-            situation.check_deployments(names, pair, track);
-            situation.check_selector(key, spec, pair, objects);
         }
         situation
     }
@@ -160,26 +144,6 @@ impl Situation {
         }
     }
 
-    /// Names a stable Service that also selects the pods of the second Deployment.
-    fn check_selector(&mut self, key: &Key, spec: &Spec, pair: Pair<'_>, objects: &Objects) {
-        if let Some(backend) = spec
-            .default_backend()
-            .filter(|backend| backend.subset.is_none())
-            && let Some((service, candidate)) = objects
-                .services
-                .get(&key.sibling(&backend.name))
-                .zip(pair.candidate)
-            && service.selects(&candidate.pod_labels)
-            && self.outlook != Outlook::Stalled
-        {
-            let message = format!(
-                "the Service `{}` also selects the candidate's pods, so they get users whatever their share: add a label to its selector that only the stable pods have",
-                backend.name
-            );
-            self.say(self.outlook, NOT_ISOLATED, message);
-        }
-    }
-
     /// A fault stalls nothing: `helm --wait` would fail at once, although a Release and its route never arrive together.
     pub(super) fn follow_mesh(&mut self, spec: &Spec, inspection: &Inspection) {
         let is_live = matches!(self.phase, Phase::Progressing | Phase::Promoted);
@@ -238,92 +202,5 @@ impl Situation {
             Reconciling if !needs.is_empty() => self.say(outlook, NEEDS_ATTENTION, needs),
             _ => self.say(outlook, reason, message),
         }
-    }
-
-    fn follow_track(&mut self, names: &Deployments, pair: Pair<'_>, track: &Track) {
-        let Deployments { stable, candidate } = names;
-        if let Some((revision, deployment)) = self.stable.as_mut().zip(pair.stable) {
-            revision.runs(&deployment.revision, &deployment.image);
-        }
-        let (Track::Waiting(build) | Track::Releasing(build)) = track else {
-            self.candidate = None;
-            return;
-        };
-        self.candidate
-            .iter_mut()
-            .for_each(|it| it.runs(&build.revision, &build.image));
-        if matches!(track, Track::Waiting(_)) {
-            self.phase = Phase::Waiting;
-            let message = match pair.candidate.map(|it| it.rollout) {
-                Some(Rollout::ScaledToZero) => {
-                    format!("the Deployment `{candidate}` has no replicas: scale it up to begin")
-                }
-                Some(Rollout::Complete) => {
-                    format!("waiting for the Deployment `{stable}` to have an available pod")
-                }
-                _ => format!("waiting for the rollout of the Deployment `{candidate}` to finish"),
-            };
-            self.say(Outlook::Reconciling, "Waiting", message);
-        } else if self.phase == Phase::Promoted {
-            match pair
-                .stable
-                .zip(pair.candidate)
-                .and_then(|(one, other)| one.difference(other))
-            {
-                Some(field) => {
-                    self.message += &format!(
-                        ": to finish, give the Deployment `{stable}` its pod template, which differs in `{field}`"
-                    )
-                }
-                None => {
-                    self.phase = Phase::Finishing;
-                    let message = format!(
-                        "users return to the Deployment `{stable}` when its rollout is complete"
-                    );
-                    self.say(Outlook::Reconciling, "Finishing", message);
-                }
-            }
-        }
-    }
-
-    /// What keeps the track from going on.
-    fn check_deployments(&mut self, names: &Deployments, pair: Pair<'_>, track: &Track) {
-        let Deployments { stable, candidate } = names;
-        let is_stuck = |it: &Deployment| it.rollout == Rollout::Stuck;
-        let missing = |name| {
-            format!(
-                "the Deployment `{name}` does not exist: create it, or correct `spec.deployments`"
-            )
-        };
-        let stuck = |name| {
-            format!("the Deployment `{name}` has exceeded its progress deadline: check its pods")
-        };
-        let (reason, message) = match (pair.stable, pair.candidate) {
-            (None, _) => ("DeploymentNotFound", missing(stable)),
-            (_, None) => ("DeploymentNotFound", missing(candidate)),
-            _ if matches!(track, Track::Releasing(_))
-                && pair.is_stranded()
-                && self.phase != Phase::Finishing =>
-            {
-                let message = format!(
-                    "the Deployment `{stable}` has no available pod, so the candidate keeps its users even if it fails: scale `{stable}` up"
-                );
-                ("StableUnavailable", message)
-            }
-            (_, Some(it)) if self.phase == Phase::Waiting && is_stuck(it) => {
-                ("ProgressDeadlineExceeded", stuck(candidate))
-            }
-            (Some(it), _) if self.phase == Phase::Finishing && is_stuck(it) => {
-                ("ProgressDeadlineExceeded", stuck(stable))
-            }
-            _ => return,
-        };
-        self.say(Outlook::Stalled, reason, message);
-    }
-}
-
-impl Revision {
-    fn runs(&mut self, revision: &str, image: &str) {
-        (self.revision, self.image) = (Some(revision.to_owned()), Some(image.to_owned()));
     }
 }

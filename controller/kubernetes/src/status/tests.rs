@@ -2,7 +2,7 @@ use ombre_plan::share::Share;
 use ombre_release::machine::PhaseName;
 
 use super::*;
-use crate::testing::{DEPLOYMENTS, World, key};
+use crate::testing::{WORKLOAD, World, key};
 
 fn progress(phase: PhaseName, share: u8) -> Progress {
     Progress {
@@ -46,89 +46,25 @@ fn summary(status: &Status) -> String {
 fn conditions_follow_a_release() {
     use PhaseName::{FailedBack, Lowering, Ramping, Stable};
     let mut world = World::new("istio");
-    world.apply(DEPLOYMENTS);
-    for (stable, candidate, release, expected) in [
+    world.apply("");
+    for (release, expected) in [
+        (None, "Progressing Accepted+Reconciling Progressing -"),
         (
-            "a",
-            "",
-            None,
-            "Stable Accepted+Stalled DeploymentNotFound a",
-        ),
-        ("a", "a", None, "Stable Accepted+Ready Stable a"),
-        ("a", "b~", None, "Waiting Accepted+Reconciling Waiting a"),
-        (
-            "a",
-            "b?",
-            None,
-            "Waiting Accepted+Stalled ProgressDeadlineExceeded a",
-        ),
-        (
-            "a",
-            "b",
-            None,
-            "Progressing Accepted+Reconciling Progressing a",
-        ),
-        (
-            "a",
-            "b",
             Some((Ramping, 100)),
-            "Progressing Accepted+Reconciling Progressing a",
+            "Progressing Accepted+Reconciling Progressing -",
         ),
+        (Some((Stable, 25)), "Progressing Accepted+Ready AtShare -"),
         (
-            "a",
-            "b",
-            Some((Stable, 25)),
-            "Progressing Accepted+Ready AtShare a",
-        ),
-        (
-            "a",
-            "b",
             Some((Lowering, 5)),
-            "FailingBack Accepted+Reconciling FailingBack a",
+            "FailingBack Accepted+Reconciling FailingBack -",
         ),
         (
-            "a",
-            "b",
             Some((FailedBack, 0)),
-            "FailedBack Accepted+Stalled FailedBack a",
+            "FailedBack Accepted+Stalled FailedBack -",
         ),
-        (
-            "a",
-            "b",
-            Some((Stable, 100)),
-            "Promoted Accepted+Ready Promoted b",
-        ),
-        (
-            "a0",
-            "b",
-            Some((Stable, 100)),
-            "Promoted Accepted+Stalled StableUnavailable b",
-        ),
-        (
-            "b~",
-            "b",
-            Some((Stable, 100)),
-            "Finishing Accepted+Reconciling Finishing b",
-        ),
-        (
-            "b?",
-            "b",
-            Some((Stable, 100)),
-            "Finishing Accepted+Stalled ProgressDeadlineExceeded b",
-        ),
-        ("b", "b", None, "Stable Accepted+Ready Stable b"),
+        (Some((Stable, 100)), "Promoted Accepted+Ready Promoted -"),
     ] {
-        world.deploy(stable, candidate);
-        world.settle();
-        let build_id = world
-            .policy()
-            .releases()
-            .into_values()
-            .find_map(|it| it.attempt.build_id);
-        let progress = release.map(|(phase, share)| Progress {
-            build_id,
-            ..progress(phase, share)
-        });
+        let progress = release.map(|(phase, share)| progress(phase, share));
         let found = status(&mut world, &Status::default(), progress.as_ref(), "");
         assert_eq!(summary(&found), expected);
     }
@@ -231,7 +167,7 @@ fn status_names_all_standing_changes_and_its_event_fits() {
 /// The status of a workload whose report has this verdict.
 fn of_workload(before: &Status, verdict: (Outlook, &str), observed: Observed) -> Status {
     let mut world = World::new("istio");
-    world.apply("workload: { deployment: checkout, service: { name: checkout, port: 80 } }, versions: ~, default: ~");
+    world.apply(WORKLOAD);
     let report = Report {
         verdict: Some((verdict.0, verdict.1.to_owned(), "its pods".to_owned())),
         ..Report::default()

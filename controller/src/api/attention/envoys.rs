@@ -4,7 +4,7 @@ use ombre_plan::document::Revision;
 
 use super::Attention;
 use crate::api::envoy_views::EnvoyView;
-use crate::envoys::{Presence, RefusedVersion};
+use crate::envoys::{FilterRelease, OLDEST_FILTER, Presence, RefusedVersion};
 use crate::policies::published::Readable;
 use crate::timestamp::{date, short_time, span};
 
@@ -13,6 +13,7 @@ pub(super) fn all(envoys: &[EnvoyView]) -> Vec<Attention> {
     let mut found: Vec<Attention> = envoys.iter().flat_map(of_one).collect();
     found.extend(ahead(envoys));
     found.extend(outdated(envoys));
+    found.extend(unsupported(envoys));
     found
 }
 
@@ -93,6 +94,24 @@ fn outdated(envoys: &[EnvoyView]) -> Option<Attention> {
     (!names.is_empty()).then(|| Attention::new(&names, text))
 }
 
+/// The Envoys whose filter reads the documents, and may ignore a part of them.
+fn unsupported(envoys: &[EnvoyView]) -> Option<Attention> {
+    let serving = envoys
+        .iter()
+        .map(|view| &view.envoy)
+        .filter(|envoy| envoy.presence == Presence::Serving && envoy.reads == Readable::All);
+    let old = serving.filter(|it| {
+        it.release
+            .as_ref()
+            .is_some_and(FilterRelease::is_unsupported)
+    });
+    let names = Vec::from_iter(old.map(|envoy| envoy.id.to_string())).join(", ");
+    let text = format!(
+        "with a filter older than {OLDEST_FILTER}: {names}; they may ignore parts of the policy, and misroute users: install this version's filter and restart them"
+    );
+    (!names.is_empty()).then(|| Attention::new(&names, text))
+}
+
 #[cfg(test)]
 mod tests {
     use std::time::{Duration, Instant};
@@ -125,6 +144,9 @@ mod tests {
                 };
             }),
             view("b", |envoy| envoy.reads = Readable::Nothing),
+            view("old", |envoy| {
+                envoy.release = Some(FilterRelease::earlier())
+            }),
             view("gone", |envoy| {
                 envoy.reads = Readable::Nothing;
                 envoy.presence = Presence::Left;
@@ -138,6 +160,7 @@ mod tests {
             "cut has been silent since ",
             "ahead of this controller, and ignoring it: edge; if this persists, run `ombre recover --above 9`",
             "with `ombre.wasm` of another ombre version: b; they receive no updates",
+            "with a filter older than 0.7.0: old; they may ignore",
         ];
         assert_eq!(texts.len(), expected.len(), "{texts:#?}");
         for (text, expected) in texts.iter().zip(expected) {

@@ -13,18 +13,6 @@ use crate::envoys::route_versions::RouteVersions;
 use crate::policies::publish::ActivePolicy;
 use crate::timestamp::{self, short_time, span};
 
-/// A filter that is too old for one of these applies the rest of the policy.
-const IGNORED_KEYS: [&str; 8] = [
-    "routes",
-    "behind",
-    "assign_colors",
-    "versions",
-    "migrate",
-    "deprecated",
-    "retired",
-    "rewrite_version",
-];
-
 /// A certificate is named this long before its end, at most.
 const NOTICE: Duration = Duration::from_secs(14 * 86_400);
 
@@ -64,14 +52,8 @@ pub(super) fn all(app: &App, active: Option<&ActivePolicy>) -> Vec<Attention> {
         let text = format!("{problem} (until then it sends these requests to the original route)");
         found.push(Attention::new(&problem.file, text));
     }
-    for problem in app.envoys.too_new(policy) {
-        let key = problem.path.rsplit('.').next().unwrap_or_default();
-        let effect = if IGNORED_KEYS.contains(&key) {
-            "ignores that key"
-        } else {
-            "rejects the policy"
-        };
-        let text = format!("{problem} (until then it {effect})");
+    for problem in app.envoys.hidden_members(policy) {
+        let text = format!("{problem} (until then it ignores that key)");
         found.push(Attention::new(&problem.file, text));
     }
     found

@@ -37,16 +37,9 @@ pub(crate) struct InitArgs {
     /// directory.
     #[arg(long, value_name = "PATH", conflicts_with = "mesh")]
     pub local_socket: Option<PathBuf>,
-    /// Give each route a twin for every version, instead of a cluster specifier.
-    #[arg(long, conflicts_with_all = ["convert", "remove", "mesh"])]
-    pub twins: bool,
     /// The clusters of one service, the stable one first, such as `shop,shop_canary`. May be repeated.
-    #[arg(long, value_name = "CLUSTERS", conflicts_with_all = ["convert", "remove", "policy", "mesh"])]
+    #[arg(long, value_name = "CLUSTERS", conflicts_with_all = ["remove", "policy", "mesh"])]
     pub versions: Vec<String>,
-    /// Replace twin routes or `cluster_header` with cluster specifiers, and add `bind` to the policy where that moves no
-    /// request. With `--for`, twins are always converted.
-    #[arg(long, conflicts_with = "remove")]
-    pub convert: bool,
     /// Write `plain-envoy.yaml`: the configuration without ombre, leading to the current stable versions. With `--for`, write
     /// the routes without ombre, and list the objects to delete.
     #[arg(long)]

@@ -9,8 +9,9 @@ use ombre_envoy::additions::Additions;
 use ombre_envoy::adoption::{Adoption, Existing, Selection};
 use ombre_envoy::configuration::Configuration;
 use ombre_envoy::flags::Flags;
-use ombre_envoy::installation::{Form, Installation};
+use ombre_envoy::installation::Installation;
 use ombre_envoy::model::Model;
+use ombre_envoy::removed_setup::RemovedSetup;
 use ombre_envoy::{api_version, cap};
 use ombre_language::load::{SourceFile, load};
 
@@ -96,7 +97,7 @@ impl<'g> Generator<'g> {
         );
         let mut notes = Vec::new();
         let configuration = additions.apply(&source.configuration, &mut notes)?;
-        let files = self.policy(&configuration, installation.form, &mut notes)?;
+        let files = self.policy(&configuration, &mut notes)?;
         let typed = &self.args.flags.with_versions_of(&self.directory.flags);
         let files = match self.args.cap {
             Some(percent) => cap::add_to_policy(percent, typed, files)?,
@@ -113,31 +114,15 @@ impl<'g> Generator<'g> {
             &path.to_string_lossy(),
             fs::read(&path).ok().as_deref(),
         );
-        let is_converted = self.args.convert || flags.convert;
-        let form = if is_converted {
-            Form::Specifier
-        } else {
-            installation.form
-        };
-        existing.check_marks(&configuration, form)?;
-        let mut adoption = if is_converted {
-            ensure!(
-                !self.files.is_empty(),
-                "--convert needs this Envoy's policy: pass it with --policy"
-            );
-            Adoption::convert(&configuration, &installation, &existing)?
-        } else {
-            Adoption::update(&configuration, &installation, &existing)
-        };
+        existing.check_marks(&configuration)?;
+        let mut adoption = Adoption::update(&configuration, &installation, &existing);
         adoption.notes.extend(notes);
         if !flags.statistics && policy.lanes().next().is_some() {
             adoption.notes.push("`on_no_hosts` needs Envoy's statistics: pass --statistics, or run `ombre serve` with --envoy-admin".to_owned());
         }
         let routes = adoption.complete(&source.configuration, &existing);
         adoption.skip_unmanaged(&self.directory.flags, &existing);
-        let changed = replaced(&files, &adoption.edited_policies)
-            .into_iter()
-            .filter(|file| !self.files.contains(file));
+        let changed = files.iter().filter(|file| !self.files.contains(file));
         Ok(Draft {
             releasable: policy
                 .with_slots()
@@ -146,7 +131,7 @@ impl<'g> Generator<'g> {
                 .collect(),
             routes,
             others: changed
-                .map(|file| NewFile::replacing(file.name.into(), file.text))
+                .map(|file| NewFile::replacing(file.name.clone().into(), file.text.clone()))
                 .collect(),
             ..self.draft(source, adoption, installation, Task::Adopt)?
         })
@@ -179,13 +164,12 @@ impl<'g> Generator<'g> {
     fn policy(
         &self,
         configuration: &Configuration,
-        form: Form,
         notes: &mut Vec<String>,
     ) -> anyhow::Result<Vec<SourceFile>> {
         let InitArgs {
             meshes, versions, ..
         } = self.args;
-        let select = |flags| Selection::new(configuration, form, flags, &meshes.services, versions);
+        let select = |flags| Selection::new(configuration, flags, &meshes.services, versions);
         if self.files.is_empty() {
             let name = self
                 .directory
@@ -217,17 +201,12 @@ impl<'g> Generator<'g> {
             filter: directory.for_envoy(&directory.path.join("ombre.wasm"))?,
             socket: socket.clone(),
             secret: self.secret.clone(),
-            form: if flags.twins {
-                Form::Twins
-            } else {
-                Form::Specifier
-            },
         };
-        let kept = new.keeping(&Model::of(&source.configuration));
-        ensure!(
-            !flags.twins || kept.form == Form::Twins,
-            "the configuration has cluster specifiers already: for twins, start from the result of --remove"
-        );
+        let model = Model::of(&source.configuration);
+        if let Some(removed) = RemovedSetup::find(&model) {
+            bail!("`{}`: {removed}", source.name);
+        }
+        let kept = new.keeping(&model);
         if absolute(&kept.socket)? != absolute(&socket)? {
             ensure!(
                 flags.local_socket.is_none() && flags.envoy_dir.is_none(),

@@ -6,8 +6,9 @@ use std::path::Path;
 use anyhow::ensure;
 use ombre_envoy::dropped;
 use ombre_envoy::flags::{Flags, Unmanaged};
-use ombre_envoy::installation::{Form, Installation};
+use ombre_envoy::installation::Installation;
 use ombre_envoy::model::Model;
+use ombre_envoy::removed_setup::RemovedSetup;
 
 use super::draft::{Draft, Generator};
 use crate::envoy_files::checksums::Checksums;
@@ -95,21 +96,26 @@ impl Previous {
         let Generator {
             args, directory, ..
         } = generator;
-        let has_ombre = Model::of(&given.configuration).has_filter();
+        let original = Model::of(&given.configuration);
         let copy = if given.files.is_empty() {
             None
         } else {
             self.copy.as_ref()
         };
-        let installed = if has_ombre {
-            given
-        } else {
-            copy.unwrap_or(given)
-        };
+        // The output of 0.7.0's `--convert` stands in for its original, unless that has been edited since.
+        let converted = copy
+            .filter(|_| self.change != Change::Original && RemovedSetup::find(&original).is_some());
         if args.remove {
-            return generator.remove(installed);
-        } else if args.convert && !has_ombre {
-            return generator.adopt(installed, &directory.flags);
+            let output = copy.filter(|_| !original.has_filter()).or(converted);
+            return generator.remove(output.unwrap_or(given));
+        }
+        if let Some(converted) = converted {
+            let mut draft = generator.adopt(converted, &directory.flags)?;
+            draft.warnings.push(format!(
+                "`{}` has a set-up that ombre no longer converts, so this run starts from `{}`: copy that over it before you edit it",
+                given.name, converted.name
+            ));
+            return Ok(draft);
         }
         let fresh = generator.adopt(given, &directory.flags)?;
         let mut draft = match copy {
@@ -271,10 +277,9 @@ fn installation(source: &Source) -> Installation {
     Installation::default().keeping(&Model::of(&source.configuration))
 }
 
-/// Up to 5e5d1f5, the socket and the form were remembered only by the output.
+/// Up to 5e5d1f5, the socket was remembered only by the output.
 fn recover_flags(directory: &mut Directory, copy: &Source, typed: &Flags) {
-    let Installation { socket, form, .. } = installation(copy);
-    directory.flags.twins |= form == Form::Twins;
+    let socket = installation(copy).socket;
     let filter = Model::of(&copy.configuration).filter_path().map(Path::new);
     if socket.is_empty() || filter.is_some_and(|it| it.with_file_name(SOCKET) == Path::new(&socket))
     {

@@ -47,7 +47,7 @@ pub(super) fn finish(
     let mut files = std::mem::take(&mut draft.others);
     if !args.remove {
         let mut file = NewFile::replacing(filter.clone(), embedded::filter()?);
-        file.may_exist = is_update || args.convert || generator.args.force || file.is_there();
+        file.may_exist = is_update || generator.args.force || file.is_there();
         files.push(file);
     }
     if let Some(text) = &draft.dynamic {

@@ -1,6 +1,5 @@
 //! `ombre release --cancel`.
 
-use anyhow::ensure;
 use ombre_api::jobs::{CancelRequest, Cancellation};
 
 use super::args::ReleaseArgs;
@@ -11,10 +10,6 @@ use crate::terminal::escaped;
 
 pub(super) fn run(args: &ReleaseArgs, output: OutputFormat) -> anyhow::Result<Ended> {
     let (client, service) = (ControllerClient::new(&args.at)?, &args.service);
-    ensure!(
-        client.builds(service)?.jobs.is_some(),
-        "this controller is older than 0.4.0, and cannot cancel a job: upgrade it, or stop the job's process and run `ombre rollback {service}`"
-    );
     let sent = args.request();
     let mut request = CancelRequest::default();
     (request.build, request.actor, request.reason) = (sent.build, sent.actor, sent.reason);

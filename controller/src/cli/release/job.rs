@@ -3,7 +3,7 @@
 use std::process;
 use std::time::Duration;
 
-use anyhow::{anyhow, ensure};
+use anyhow::anyhow;
 use ombre_api::builds::{BuildAction, BuildsStatus};
 use ombre_release::builds::{BuildState, HomeState};
 use ombre_release::duration::Millis;
@@ -15,7 +15,6 @@ use super::sender::{TimedOut, is_dismissed};
 use super::{readiness, smoke};
 use crate::cli::exit::Ended;
 use crate::cli::interrupts::{Interrupted, Interrupts};
-use crate::client::service_path;
 use crate::runner::{Runner, Step};
 
 /// A shorter build ID is likely to occur in the response of another build too.
@@ -36,7 +35,7 @@ pub(super) fn run(mut pipeline: Pipeline<'_>) -> anyhow::Result<Ended> {
     pipeline.polling.end_on(Interrupts::listen()?);
     pipeline.sender.request.run = Some(format!("{}-{:08x}", process::id(), getrandom::u32()?));
     let status = pipeline.sender.read(&mut pipeline.polling)?;
-    check_options(&pipeline, &status)?;
+    check_options(&pipeline, &status);
     let runner = match step.undo {
         true => Runner::undo(step.build.clone(), step.urgent, &status)?,
         false => Runner::release(step.build.clone(), step.retry),
@@ -58,18 +57,9 @@ pub(super) fn run(mut pipeline: Pipeline<'_>) -> anyhow::Result<Ended> {
 }
 
 /// Says before the deployment what is not going to work.
-fn check_options(pipeline: &Pipeline<'_>, status: &BuildsStatus) -> anyhow::Result<()> {
+fn check_options(pipeline: &Pipeline<'_>, status: &BuildsStatus) {
     let (args, output) = (pipeline.args, pipeline.output);
     let step = &args.step;
-    if status.jobs.is_none() {
-        ensure!(
-            step.smoke.is_none(),
-            "this controller is older than 0.4.0, and cannot run `--smoke`: upgrade it, or remove the flag"
-        );
-        if step.ready.is_some() {
-            output.warn("this controller is older than 0.4.0, so `--ready` checks only one host, and sends no `x-forwarded-proto`");
-        }
-    }
     if let Some(build) = step.build.as_ref().filter(|it| it.len() < DISTINCT_ID)
         && step.verify_build
     {
@@ -91,21 +81,10 @@ fn check_options(pipeline: &Pipeline<'_>, status: &BuildsStatus) -> anyhow::Resu
             args.timeout()
         ));
     }
-    Ok(())
 }
 
 fn why_not_urgent(pipeline: &Pipeline<'_>, status: &BuildsStatus) -> Option<String> {
     let (client, service) = (&pipeline.sender.client, &pipeline.args.service);
-    // Hotfixes came with the queue.
-    if status.jobs.is_none()
-        && client
-            .get(&service_path(service, "/builds").ok()?)
-            .ok()?
-            .get("queue")
-            .is_none()
-    {
-        return Some("this controller is older than 0.3.0: upgrade it".to_owned());
-    }
     let build = status
         .view
         .build(pipeline.args.step.build.as_ref()?)
@@ -127,7 +106,6 @@ impl Job<'_> {
         match self.runner.step() {
             Step::Reserve => {
                 self.status = pipeline.reserve()?;
-                self.runner.check_reserved(&self.status)?;
             }
             Step::Deploy(slot) => {
                 pipeline.remark(deployment(pipeline.build(), slot));

@@ -1,4 +1,4 @@
-//! The health and the live traffic of versions. Controllers before 0.4.0 send none.
+//! The health and the live traffic of versions.
 
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -136,6 +136,6 @@ fn not_counted(envoys: &[String]) -> String {
         [first, others @ ..] => format!("{} and {} more Envoys", escaped(first), others.len()),
     };
     format!(
-        "not counted: the requests at {which}, which are not moved by `degrade_to` either; the filter there is older than 0.4.0, or its reports do not arrive\n"
+        "not counted: the requests at {which}, which are not moved by `degrade_to` either; the filter's reports do not arrive, so check Envoy's log\n"
     )
 }

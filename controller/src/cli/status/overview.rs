@@ -122,7 +122,9 @@ fn envoys(status: &Status) -> String {
         .filter(|it| it.presence == Presence::Serving);
     let (behind, following): (Vec<_>, Vec<_>) = serving.partition(|it| it.behind_since.is_some());
     let all = behind.iter().chain(&following);
-    let modules = all.filter(|envoy| envoy.filter.as_deref() == Some("module"));
+    let modules = all
+        .clone()
+        .filter(|envoy| envoy.filter.as_deref() == Some("module"));
     let text = match (behind.len(), following.len()) {
         (0, 0) => "no Envoy is connected".to_owned(),
         (0, 1) => "1/1 Envoys up to date".to_owned(),
@@ -132,8 +134,22 @@ fn envoys(status: &Status) -> String {
             behind + following
         ),
     };
-    match modules.count() {
+    let text = match modules.count() {
         0 => text,
         modules => format!("{text} ({modules} with the dynamic module)"),
+    };
+    let mut others = all.filter_map(|envoy| {
+        let release = envoy
+            .release
+            .as_ref()
+            .filter(|it| Some(it.as_str()) != status.version.split(' ').next())?;
+        Some(format!("{} ({})", escaped(&envoy.name), escaped(release)))
+    });
+    match (others.next(), others.count()) {
+        (None, _) => text,
+        (Some(first), 0) => format!("{text}; the filter of another release runs on {first}"),
+        (Some(first), more) => {
+            format!("{text}; the filter of another release runs on {first} and {more} more")
+        }
     }
 }

@@ -25,8 +25,8 @@ pub(super) fn wait(
         "`{key}` is not NAMESPACE/RELEASE"
     );
     let client = runtime.block_on(Client::new())?;
-    let (release, deployment) = runtime.block_on(read(&client, &key))?;
-    let revision = awaited::template(&release, &deployment);
+    let (_, deployment) = runtime.block_on(read(&client, &key))?;
+    let revision = awaited::template(&deployment);
     let (message, ended) = Polling::new(timeout, output).until(|_| {
         let (outcome, message) = match runtime.block_on(read(&client, &key)) {
             Ok((release, deployment)) => outcome(&release, &deployment, &revision),
@@ -56,7 +56,7 @@ pub(super) fn wait(
 }
 
 fn outcome(release: &Value, deployment: &Value, revision: &str) -> (Outcome, String) {
-    let present = awaited::template(release, deployment);
+    let present = awaited::template(deployment);
     if present != revision {
         return (
             Outcome::Failed,

@@ -27,16 +27,6 @@ pub(in crate::evidence) struct LaneTallies {
 pub(crate) struct Omissions {
     /// Those of the candidate whose failure or refusal was put down to their lane.
     pub(crate) excused: u64,
-    /// The moved requests while the candidate had users, and those of them whose slot the rollout has chosen.
-    moved: u64,
-    compared: u64,
-}
-
-impl Omissions {
-    /// The moved requests that older filters have kept from the candidate. A few are always still open.
-    pub(crate) fn bypassing(self) -> Option<u64> {
-        Some(self.moved.saturating_sub(self.compared)).filter(|missing| *missing > self.moved / 5)
-    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -63,13 +53,6 @@ struct Lane {
 impl LaneTallies {
     pub(in crate::evidence) fn add(&mut self, service: &str, member: &Member, reported: &Reported) {
         let spec = &member.spec;
-        if member.release.has_users() {
-            let moved = reported
-                .flows(service)
-                .filter(|flow| flow.moved_from.is_some());
-            self.omissions.moved += moved.map(|flow| flow.requests).sum::<u64>();
-        }
-
         if self.lanes.len() > MAX_LANES {
             self.lanes.clear();
         }
@@ -108,9 +91,6 @@ impl LaneTallies {
             let mut totals = take(&mut lane.totals).into_outcomes(&member.spec);
             let mut sample = take(&mut lane.sample).into_outcomes(&member.spec);
             let of_candidate = requests(&totals.candidate);
-            if matches!(key, LaneKey::MovedFrom(_)) {
-                self.omissions.compared += of_candidate + requests(&totals.stable);
-            }
             let has_symptoms = lane
                 .filter
                 .apply(&mut totals, &mut sample, facts, share, now);

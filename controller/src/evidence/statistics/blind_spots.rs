@@ -54,7 +54,7 @@ pub(super) fn sentence(
     let candidate = &member.attempt.candidate;
     let fix = match copies {
         Copies::Uncounted => Some(
-            "only Envoy's statistics count mirrored requests: add the stats sink (place [8] in `ombre example eight-places`), or `--envoy-admin`",
+            "only Envoy's statistics count mirrored requests: run `ombre init --statistics`, or pass `--envoy-admin`",
         ),
         Copies::Awaited(due) if due >= ENOUGH_COPIES => Some(
             "receives no mirrored requests: add `request_mirror_policies` to Envoy's route (see \"The shadow\" in the manual), and send read-only requests",

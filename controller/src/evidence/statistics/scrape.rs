@@ -109,7 +109,7 @@ impl Scrape {
             self.cluster(cluster).is_some() && !self.routes.contains_key(*route)
         })?;
         Some(format!(
-            "the critical route `{route}` is not counted, so releases cannot advance: give Envoy a route with `stat_prefix: {route}` (see \"Critical routes\" in the manual)"
+            "the critical route `{route}` is not counted, so releases cannot advance: only Envoys over xDS count it, so remove `critical` or `evidence.source: statistics`"
         ))
     }
 }

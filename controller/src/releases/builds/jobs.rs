@@ -82,7 +82,7 @@ impl Handle {
         release: Option<&Release>,
         status: &mut BuildsStatus,
     ) {
-        status.jobs = Some(sentences::job_views(service, slots, release));
+        status.jobs = sentences::job_views(service, slots, release);
         if let Some((probing, _)) = slots.probe() {
             let signals = self.signals(service);
             status.readiness = signals.readiness(&probing, slots.deployed());

@@ -217,7 +217,7 @@ pub(crate) enum BuildError {
     )]
     NeverStopped,
     #[error(
-        "this service has a cap, which an `ombre` before 0.6.0 cannot release with: upgrade it, or send `roll=true`"
+        "this service has a cap, so home serves while it is deployed to: confirm that with `roll=true`, as `ombre release` does"
     )]
     CannotRoll,
     #[error("{slot} is being deployed to by {job}: wait, or end that job with `{cancel}`")]
@@ -234,9 +234,7 @@ pub(crate) enum BuildError {
     RollingBack(String),
     #[error("the job of build {0} goes first")]
     Ahead(String),
-    #[error(
-        "these Envoys have not confirmed the smoke test's token: {0}; see `ombre envoys`, and upgrade a filter that is older than 0.4.0"
-    )]
+    #[error("these Envoys have not confirmed the smoke test's token: {0}; see `ombre envoys`")]
     TokenPending(String),
     #[error("waiting for the Envoys to report the smoke test's requests")]
     SmokeReports,

@@ -36,7 +36,7 @@ pub(super) fn changed(finding: &Finding, member: &Member, build: &str) -> Option
 pub(super) fn compared(member: &Member) -> Option<String> {
     let Count { hits, trials } = member.unreadable_json()?;
     Some(match (hits, trials) {
-        (_, 0) => "None of its JSON was compared, as with a filter older than 0.6.0".to_owned(),
+        (_, 0) => "None of its JSON was compared".to_owned(),
         (0, _) => format!("The JSON of {trials} responses was compared"),
         _ => format!(
             "The JSON of {hits} of {trials} sampled responses was unreadable: invalid, too large, beyond the budget for decoding, or in an encoding that the filter does not know"

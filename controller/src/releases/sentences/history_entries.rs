@@ -8,7 +8,6 @@ use ombre_release::fleet::{Attempt, Member, Proposal};
 use ombre_release::machine::{Action, Event, PhaseName, Transition};
 
 use super::chains::Blame;
-use super::next_step::FINISH_PAIR;
 use crate::evidence::outcomes::Omissions;
 use crate::release_log::FinalVerdict;
 use crate::releases::sentences::{self, MoveContext};
@@ -224,10 +223,6 @@ fn of_action(
                 (Some(build), Some(_)) => {
                     format!("build {build} is promoted: it serves all users of {service}")
                 }
-                _ if known.has_deployments && !is_limited => format!(
-                    "{} is promoted: it serves all users of {service}; {FINISH_PAIR}",
-                    attempt.candidate
-                ),
                 _ => sentences::promoted(service, attempt, is_limited),
             };
             if let Some(member) = known.member.filter(|member| member.is_judged()) {

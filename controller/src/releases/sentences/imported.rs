@@ -125,7 +125,6 @@ fn moved(entry: &HistoryEntry, attempt: Attempt, transition: &Transition) -> Opt
         actions: Vec::new(),
     };
     let context = MoveContext {
-        has_deployments: false,
         member: None,
         last: &LastMove::default(),
         now: entry.at,

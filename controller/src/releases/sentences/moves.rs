@@ -42,8 +42,6 @@ pub(in crate::releases) struct MoveContext<'a> {
     pub(in crate::releases) member: Option<&'a Member>,
     /// Its move before this one.
     pub(in crate::releases) last: &'a LastMove,
-    /// Whether its versions are the two `deployments` of a Release.
-    pub(in crate::releases) has_deployments: bool,
     /// The time.
     pub(in crate::releases) now: Moment,
 }

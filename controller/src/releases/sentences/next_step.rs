@@ -20,10 +20,6 @@ pub(crate) const HOLDS: [&str; 22] = match Hold::VARIANTS.first_chunk() {
     None => [""; 22],
 };
 
-/// How a release of two Deployments ends.
-pub(super) const FINISH_PAIR: &str =
-    "to finish, give the stable Deployment the candidate's pod template";
-
 /// What holds a release now.
 pub(in crate::releases) fn held_by(member: &Member, around: &Surroundings<'_>) -> Vec<Hold> {
     let assessment = member.judgement.as_ref().map(|it| it.assessment);
@@ -169,7 +165,6 @@ fn action(
         Phase::Stable { .. } if member.spec.is_limited => format!(
             "to release beyond its audience, lower the share with {set_weight}, then remove the rollout's `audience`"
         ),
-        Phase::Stable { .. } if around.has_deployments => FINISH_PAIR.to_owned(),
         Phase::Stable { .. } => {
             let (candidate, stable) = (&member.names().candidate, &member.names().stable);
             format!(

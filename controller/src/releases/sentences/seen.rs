@@ -145,11 +145,6 @@ pub(super) fn left_out(member: &Member, omissions: Omissions) -> String {
             omissions.excused
         );
     }
-    if let Some(moved) = omissions.bypassing() {
-        text += &format!(
-            ". Warning: {moved} requests of a failover could not reach it, as with a filter older than 0.5.0"
-        );
-    }
     if member.release.observe_until.is_some() {
         text += ". The controller restarted meanwhile, so some earlier requests are missing";
     }

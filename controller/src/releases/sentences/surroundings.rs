@@ -28,8 +28,6 @@ pub(crate) struct Surroundings<'a> {
     pub(crate) fault: Option<String>,
     /// What its promoted build waits for before it becomes stable.
     pub(crate) swap_obstacle: Option<String>,
-    /// Whether its versions are the two `deployments` of a Release.
-    pub(crate) has_deployments: bool,
     /// What the release knows from elsewhere.
     pub(crate) outside: Outside,
     /// Why values of its guardrails are missing, by their names.

@@ -1,4 +1,4 @@
-//! LDS: a listener with the settings of `envoy/envoy.yaml`. It contains neither clusters nor the policy, so
+//! LDS: a listener whose routes follow `x-ombre-cluster`. It contains neither clusters nor the policy, so
 //! that a change of these never drains it: routes come by RDS and the filter by ECDS.
 
 use std::net::{IpAddr, Ipv4Addr};

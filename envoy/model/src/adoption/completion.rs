@@ -11,7 +11,9 @@ use crate::flags::{Flags, Unmanaged};
 use crate::marks::{self, Audience, clusters_of};
 use crate::model::Model;
 use crate::target::owner;
-use crate::{adjustments, bypass, canary, requirements, switches, unmanaged, version_path};
+use crate::{
+    adjustments, bypass, canary, requirements, statistics, switches, unmanaged, version_path,
+};
 
 impl<'c> Adoption<'c> {
     /// Connects the switches, and notes what the result needs. `original` is the configuration before its
@@ -41,6 +43,7 @@ impl<'c> Adoption<'c> {
             }
         }
         let mut edits = switches::variables(&model);
+        edits.extend(statistics::grpc_counters(&model));
         if existing.policy.needs().any(|needs| needs.reads_tag) {
             edits.extend(switches::tag_guards(&model));
         }

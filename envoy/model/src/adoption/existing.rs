@@ -4,17 +4,14 @@ use ombre_language::compile::compile;
 use ombre_language::load::SourceFile;
 use ombre_language::policy::{Policy, ServiceApis, SlotTables};
 use ombre_plan::decisions::DecisionTable;
-use serde_json::{Value, json};
+use serde_json::Value;
 
-use crate::binding::Samples;
 use crate::configuration::Configuration;
 use crate::document::{Part, parse};
 use crate::edits::{Edit, applied};
 use crate::flags::FlagError;
-use crate::installation::Form;
 use crate::marks;
 use crate::model::Model;
-use crate::policy::activate;
 use crate::target::{Serving, Standing, Target, without_members};
 use crate::text::{block, rewritten};
 
@@ -76,13 +73,13 @@ impl<'p> Existing<'p> {
         services.find(|name| !is_known(name))
     }
 
-    /// Checks that the filter can follow the marks of a configuration's routes. `form` is that of new routes.
+    /// Checks that the filter can follow the marks of a configuration's routes.
     ///
     /// # Errors
-    /// When a mark is malformed or names an unknown version, or when its service or the set-up does not support marks.
-    pub fn check_marks(&self, configuration: &Configuration, form: Form) -> Result<(), FlagError> {
+    /// When a mark is malformed or names an unknown version, or when its service does not support marks.
+    pub fn check_marks(&self, configuration: &Configuration) -> Result<(), FlagError> {
         let model = Model::of(configuration);
-        let errors = marks::errors(&model, (&self.served_today(), &self.apis), form);
+        let errors = marks::errors(&model, (&self.served_today(), &self.apis));
         match errors.is_empty() {
             true => Ok(()),
             false => Err(FlagError::new("nothing was written", errors.join("\n"))),
@@ -204,45 +201,6 @@ impl<'p> Existing<'p> {
                 })
             });
         without_members(targets.collect())
-    }
-
-    /// The name of a service that rewrites paths.
-    pub(super) fn rewriting(&self) -> Option<&str> {
-        let rewrites = |service: &Part<'_>| {
-            ["routes", "versions"]
-                .iter()
-                .flat_map(|list| service.items(list))
-                .any(|item| item.has("rewrite"))
-        };
-        self.services().into_iter().find(rewrites)?.text("name")
-    }
-
-    /// Binds the services for which that is safe, and returns the files that change.
-    pub(super) fn bind(
-        &self,
-        model: &Model<'_>,
-        targets: &mut [Target],
-        notes: &mut Vec<String>,
-    ) -> Vec<SourceFile> {
-        let (services, before) = (self.services(), targets.to_vec());
-        let (samples, mut plan) = (Samples::of(model, &services), activate(self.policy));
-        let mut edits = Vec::new();
-        for target in targets.iter_mut().filter(|target| !target.is_bound()) {
-            let name = &target.name;
-            let own = services.iter().find(|own| own.text("name") == Some(name));
-            match (own, samples.obstacle(model, &before, target, &mut plan)) {
-                (Some(own), None) => {
-                    notes.push(format!("{name} now has `bind: [{}]`: every Envoy of this policy gives it all requests for its clusters", target.stable));
-                    edits.push(Edit::set(own, &["bind"], json!([target.stable])));
-                    target.bind.push(target.stable.clone());
-                }
-                (_, reason) => notes.push(format!(
-                    "{name} keeps matching by its `routes`, because {}",
-                    reason.as_deref().unwrap_or("its file cannot be edited")
-                )),
-            }
-        }
-        self.edited(&edits)
     }
 
     /// The file that gets new services: the last one.

@@ -12,7 +12,6 @@ use crate::configuration::Configuration;
 use crate::document::{Part, parse};
 use crate::edits::Edit;
 use crate::flags::{FlagError, Flags};
-use crate::installation::Form;
 use crate::model::Model;
 use crate::policy::{FirstPolicy, Home, services_of, with_services};
 use crate::rescue_safety::default_obstacle;
@@ -21,7 +20,6 @@ use crate::services::{Discovery, Service};
 /// `--canary`, `--api-version`, `--service` and `--versions`. Without the first three, a first policy gets all services.
 pub struct Selection<'s> {
     model: Model<'s>,
-    form: Form,
     homes: Vec<&'s str>,
     /// They only select their services here. [`crate::api_version`] adds them to the policy.
     /// The clusters of adopted versions with a `--canary`, which may name the cluster or the version.
@@ -35,7 +33,6 @@ impl<'s> Selection<'s> {
     /// The configuration has the canaries' clusters already.
     pub fn new(
         configuration: &'s Configuration,
-        form: Form,
         flags: &'s Flags,
         services: &'s [String],
         versions: &[String],
@@ -57,7 +54,6 @@ impl<'s> Selection<'s> {
         }
         Self {
             model,
-            form,
             homes,
             members,
             api_versions,
@@ -73,9 +69,7 @@ impl<'s> Selection<'s> {
     pub fn first_policy(&self, notes: &mut Vec<String>) -> Result<String, FlagError> {
         let mut given = self.versions.clone();
         for home in &self.homes {
-            if !adoptable(&self.model, self.form)
-                .any(|route| route.action.split().keys().eq([home]))
-            {
+            if !adoptable(&self.model).any(|route| route.action.split().keys().eq([home])) {
                 return Err(canary::error(
                     home,
                     "no route that ombre can adopt leads only to this cluster: without the flag, `ombre init` adopts weighted routes and explains the others",
@@ -99,7 +93,7 @@ impl<'s> Selection<'s> {
             .into_iter()
             .chain(canaries.iter().map(String::as_str));
         let reserved = Vec::from_iter(reserved.filter(|it| !is_given(&given, it)));
-        let mut found = Discovery::without(&self.model, self.form, &given, &reserved)
+        let mut found = Discovery::without(&self.model, &given, &reserved)
             .map_err(|error| FlagError::new("cannot write a policy", error))?;
         let has = |service: &Service<'_>, name: &str| {
             service.name == name || service.versions().any(|it| it.cluster == name)
@@ -239,7 +233,7 @@ impl<'s> Selection<'s> {
 
     fn check_routed(&self, version: &ApiVersion<'_>, cluster: &str) -> Result<(), FlagError> {
         let mut specifiers = self.model.tables.iter().flat_map(|it| &it.specifiers);
-        let is_routed = adoptable(&self.model, self.form)
+        let is_routed = adoptable(&self.model)
             .any(|it| it.action.split().into_keys().eq([cluster]))
             || specifiers.any(|it| it.fallback == Some(cluster));
         is_routed.then_some(()).ok_or_else(|| version.error(format!(
@@ -252,24 +246,16 @@ impl<'s> Selection<'s> {
             candidate: canary::name_of(cluster),
             stable: cluster.to_owned(),
         };
-        let obstacle = match self.form {
-            Form::Specifier => {
-                // A member gets rescue if its front has it.
-                let beside = self.api_versions.iter().filter(|it| it.home == cluster);
-                let beside = beside.filter_map(ApiVersion::adopted).filter_map(|own| {
-                    let pair = RescuePair {
-                        candidate: own.to_owned(),
-                        stable: own.to_owned(),
-                    };
-                    default_obstacle(&self.model, &pair)
-                });
-                default_obstacle(&self.model, &pair)
-                    .into_iter()
-                    .chain(beside)
-                    .next()
-            }
-            Form::Twins => Some("twin routes do not support it".to_owned()),
-        };
+        // A member gets rescue if its front has it.
+        let beside = self.api_versions.iter().filter(|it| it.home == cluster);
+        let mut beside = beside
+            .filter_map(ApiVersion::adopted)
+            .map(|own| RescuePair {
+                candidate: own.to_owned(),
+                stable: own.to_owned(),
+            });
+        let obstacle = default_obstacle(&self.model, &pair)
+            .or_else(|| beside.find_map(|pair| default_obstacle(&self.model, &pair)));
         notes.extend(
             obstacle
                 .iter()

@@ -19,7 +19,7 @@ impl ApiVersion<'_> {
         }
         if !service.has("bind") {
             return Err(self.error(format!(
-                "{} has no `bind`: run `ombre init --convert` first",
+                "{} has no `bind`: list its default cluster there",
                 name_of(service)
             )));
         }

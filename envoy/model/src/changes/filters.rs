@@ -5,12 +5,11 @@ use std::collections::BTreeSet;
 use ombre_plan::filter_kind::FilterKind;
 use serde_json::{Value, json};
 
-use super::{Comparison, Goal, Kind, Scope};
+use super::{Comparison, Kind, Scope};
 use crate::edits::{Edit, applied_within};
-use crate::filters::{Chain, Delivery, Filter, Ombre, SELECT_ROUTE};
-use crate::installation::{Form, module_entry, select_route, string_value};
+use crate::filters::{Chain, Filter, Ombre, SELECT_ROUTE};
+use crate::installation::{module_entry, select_route, string_value};
 use crate::placement::{Placement, edited_match, may_clear, unseen, unselected};
-use crate::removal::{header_routing, poller};
 use crate::target::Target;
 
 impl<'c, 'v> Comparison<'c, 'v> {
@@ -23,10 +22,7 @@ impl<'c, 'v> Comparison<'c, 'v> {
                 .managers_of(scope.table)
                 .flat_map(|manager| &manager.chains);
             for chain in chains.filter(|chain| is_adopted || chain.ombre().is_some()) {
-                let placement = if model.has_module()
-                    && chain.ombre().is_none()
-                    && scope.form == Form::Specifier
-                {
+                let placement = if model.has_module() && chain.ombre().is_none() {
                     Placement::last(chain)
                 } else {
                     Placement::of(chain, scope.table, editor.is_some())
@@ -52,26 +48,6 @@ impl<'c, 'v> Comparison<'c, 'v> {
                 "the filter is last in {}: it sees each request as your other filters leave it",
                 last.join(", ")
             ));
-        }
-        if self.goal == Goal::Convert {
-            let mut edits = header_routing(model);
-            edits.extend(
-                poller(model)
-                    .filter(|_| {
-                        model
-                            .poller
-                            .as_ref()
-                            .is_some_and(|poller| poller.ombre.kind == FilterKind::Wasm)
-                    })
-                    .into_iter()
-                    .flatten(),
-            );
-            self.push(
-                Kind::Conversion,
-                "the bootstrap",
-                "it has parts of the `cluster_header` set-up".to_owned(),
-                edits,
-            );
         }
     }
 
@@ -209,13 +185,12 @@ impl<'c, 'v> Comparison<'c, 'v> {
         if let Some(known) = self.model.own_filters().next() {
             return applied_within(&known.part, &self.settings(scope, known).1);
         }
-        let mut settings = json!({ "cluster": self.model.controller_name(), "secret": scope.secret, "originals": self.originals });
-        if let Some(fields) = settings
-            .as_object_mut()
-            .filter(|_| scope.form == Form::Specifier)
-        {
-            fields.insert("specifier".to_owned(), true.into());
-        }
+        let settings = json!({
+            "cluster": self.model.controller_name(),
+            "secret": scope.secret,
+            "originals": self.originals,
+            "specifier": true,
+        });
         if self.model.has_module() {
             return module_entry(self.model.filter_name, &settings);
         }
@@ -232,80 +207,39 @@ impl<'c, 'v> Comparison<'c, 'v> {
             return Default::default();
         };
         let is_wasm = ombre.kind == FilterKind::Wasm;
-        let is_worker = is_wasm && ombre.delivery == Delivery::Poller;
-        let source = self
-            .model
-            .poller
-            .as_ref()
-            .filter(|_| is_worker)
-            .map_or(ombre, |poller| &poller.ombre);
-        let mut settings = source.settings.as_object().cloned().unwrap_or_default();
-        let (mut wrong, mut edits) = (Vec::new(), Vec::new());
-        let wants_specifier = scope.form == Form::Specifier;
+        let mut settings = ombre.settings.as_object().cloned().unwrap_or_default();
+        let mut wrong = Vec::new();
         for (name, is_wrong, value) in [
             (
                 "secret",
                 ombre.secret() != Some(scope.secret),
-                Some(json!(scope.secret)),
+                json!(scope.secret),
             ),
-            (
-                "specifier",
-                ombre.has_specifier() != wants_specifier,
-                wants_specifier.then_some(json!(true)),
-            ),
+            ("specifier", !ombre.has_specifier(), json!(true)),
             (
                 "originals",
                 is_wasm && self.lacks_originals(ombre),
-                Some(json!(self.originals)),
+                json!(self.originals),
             ),
         ] {
             if is_wrong {
                 wrong.push(name);
-                settings.remove(name);
-                settings.extend(value.map(|value| (name.to_owned(), value)));
+                settings.insert(name.to_owned(), value);
             }
         }
         if wrong.is_empty() {
             return Default::default();
         }
-        // It promises that no route matches on a header of the filter.
-        settings.remove("routes_by_cluster_only");
-        edits.push(Edit::set(config, path, string_value(&settings.into())));
-        if is_worker {
-            let fields = [
-                "config.name",
-                "config.root_id",
-                "config.reload_config",
-                "config.fail_open",
-            ];
-            edits.extend(
-                fields
-                    .iter()
-                    .filter_map(|field| config.get(field))
-                    .map(|part| Edit::remove(&part)),
-            );
-            edits.push(Edit::set(
-                config,
-                &["config", "failure_policy"],
-                "FAIL_OPEN",
-            ));
-        }
-        // The filter of an earlier release does not know `specifier`.
-        let code = config
-            .get("config.vm_config.code.local.filename")
-            .filter(|_| self.goal == Goal::Convert);
-        edits.extend(code.map(|code| Edit::replace(&code, self.installation.filter.as_str())));
-        (wrong, edits)
+        let edit = Edit::set(config, path, string_value(&settings.into()));
+        (wrong, vec![edit])
     }
 
     /// Without the list every cluster counts.
     fn lacks_originals(&self, ombre: &Ombre) -> bool {
-        match ombre.settings.get("originals").and_then(Value::as_array) {
-            Some(listed) => !self
-                .originals
-                .iter()
-                .all(|cluster| listed.iter().any(|name| name == cluster)),
-            None => self.goal == Goal::Convert && !ombre.has_specifier(),
-        }
+        let listed = ombre.settings.get("originals").and_then(Value::as_array);
+        listed.is_some_and(|listed| {
+            let is_listed = |cluster| listed.iter().any(|name| name == cluster);
+            !self.originals.iter().all(is_listed)
+        })
     }
 }

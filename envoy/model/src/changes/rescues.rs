@@ -114,8 +114,7 @@ impl<'c> Comparison<'c, '_> {
                         .all(|name| self.model.clusters.contains_key(name.as_str()))
             };
             if target.rescues.iter().any(is_missing) {
-                let reason =
-                    "that needs `bind` and a cluster specifier: run `ombre init --convert`";
+                let reason = "that needs `bind`: list its default cluster there";
                 self.refuse_rescue(target, reason);
             }
         }

@@ -5,22 +5,18 @@ use std::collections::BTreeSet;
 use serde_json::json;
 
 use super::specifiers::Wanted;
-use super::{Comparison, Goal, Kind, Scope, obstacle, table_obstacle};
+use super::{Comparison, Kind, Scope, table_obstacle};
 use crate::edits::Edit;
-use crate::installation::Form;
 use crate::marks::{Mark, clusters_of};
 use crate::routes::{Action, Route};
 use crate::specifier::Specifier;
 use crate::target::{Target, owner};
-use crate::twins::{action_with, set_action};
 use crate::unmanaged;
 
 enum Verdict<'c> {
     /// It needs nothing.
     Settled,
     Adopt(&'c Target),
-    /// It takes its cluster from `x-ombre-cluster`, with this default.
-    AdoptShared(&'c str),
     Leave(String),
 }
 
@@ -40,34 +36,23 @@ impl<'c, 'v> Comparison<'c, 'v> {
                 _ => self.verdict(scope, route),
             };
             is_adopted |= matches!(verdict, Verdict::Adopt(_));
-            let mut mark = None;
-            let wanted = match verdict {
+            let target = match verdict {
                 Verdict::Settled => continue,
                 Verdict::Leave(reason) => {
                     self.changes.left.push(format!("{place}: {reason}"));
                     kept.push((place, route));
                     continue;
                 }
-                Verdict::Adopt(target) if scope.form == Form::Twins => {
-                    self.twins(scope, route, &place, target);
-                    continue;
-                }
-                Verdict::Adopt(target) => {
-                    mark = self.mark(scope, route, target);
-                    let current = clusters_of(table, route).find(|it| target.is_bound_to(it));
-                    match mark.and_then(Mark::api) {
-                        Some(api) => self.marked(target, api, current.unwrap_or(&target.stable)),
-                        None => Wanted::of(target),
-                    }
-                }
-                Verdict::AdoptShared(default) => self.shared(default),
+                Verdict::Adopt(target) => target,
+            };
+            let mark = self.mark(scope, route, target);
+            let current = clusters_of(table, route).find(|it| target.is_bound_to(it));
+            let wanted = match mark.and_then(Mark::api) {
+                Some(api) => self.marked(target, api, current.unwrap_or(&target.stable)),
+                None => Wanted::of(target),
             };
             let name = self.specifier_name(scope, &wanted);
-            let mut edits = set_action(
-                route,
-                action_with(&route.part, "cluster_specifier_plugin", json!(name)),
-            );
-            edits.extend(route.twins.iter().map(|twin| Edit::remove(&twin.part)));
+            let mut edits = route.lead_to("cluster_specifier_plugin", &name);
             edits.extend(mark.and_then(|it| it.write(&route.part)));
             edits.extend(self.add_specifier(scope, &name, &wanted, &mut added));
             let sentence = match table.specifier_of(route).and(mark) {
@@ -88,7 +73,7 @@ impl<'c, 'v> Comparison<'c, 'v> {
                 .any(|manager| manager.ombre().is_some());
         for (place, route) in kept {
             // Without a filter the exemption only keeps the next run from adopting the route.
-            if has_filter || blocked.is_none() && obstacle(route, scope.form).is_none() {
+            if has_filter || blocked.is_none() && route.obstacle.is_none() {
                 self.exempt(route, &place);
             }
         }
@@ -96,7 +81,6 @@ impl<'c, 'v> Comparison<'c, 'v> {
     }
 
     fn verdict(&self, scope: &Scope<'c, 'v>, route: &'c Route<'v>) -> Verdict<'c> {
-        let is_converted = self.goal == Goal::Convert;
         let split = route.action.split();
         match route.action {
             Action::Answer => return Verdict::Settled,
@@ -109,40 +93,12 @@ impl<'c, 'v> Comparison<'c, 'v> {
             _ if let Some(specifier) = scope.table.specifier_of(route) => {
                 return self.verdict_on_adopted(scope, route, specifier);
             }
-            Action::ClusterHeader if is_converted => {
-                let default = self
-                    .model
-                    .managers_of(scope.table)
-                    .find_map(|manager| manager.default_cluster());
-                let only = self.targets.first().map(|target| target.stable.as_str());
-                return default
-                    .or(only)
-                    .map_or(Verdict::Settled, Verdict::AdoptShared);
-            }
-            Action::ClusterHeader => return Verdict::Settled,
             _ => {}
         }
-        if let Some(reason) = obstacle(route, scope.form) {
+        if let Some(reason) = route.obstacle {
             return Verdict::Leave(reason.to_owned());
         }
         let clusters = Vec::from_iter(split.keys().copied()).join("`, `");
-        match (
-            route.twinned_service(),
-            route.twins.is_empty(),
-            split.keys().next(),
-        ) {
-            (Some(name), ..) => {
-                let missing = || {
-                    Verdict::Leave(format!(
-                        "its twins are for {name}, which is not a service of the policy"
-                    ))
-                };
-                return self.target(name).map_or_else(missing, Verdict::Adopt);
-            }
-            (None, false, Some(default)) if is_converted => return Verdict::AdoptShared(default),
-            (None, false, _) => return Verdict::Settled,
-            _ => {}
-        }
         let Some(target) = split
             .keys()
             .find_map(|cluster| owner(self.targets, cluster))
@@ -161,7 +117,6 @@ impl<'c, 'v> Comparison<'c, 'v> {
             && (Mark::read(&route.part).is_some() || !split.contains_key(target.stable.as_str()));
         let reason = match new {
             _ if asks_for_version => return Verdict::Adopt(target),
-            _ if is_converted => format!("it did not follow the release of {name} before"),
             None if !target.is_bound() => {
                 format!("{name} has no `bind`, and the route has never followed its release")
             }
@@ -217,7 +172,7 @@ impl<'c, 'v> Comparison<'c, 'v> {
         let mut owners = clusters
             .into_iter()
             .filter_map(|cluster| owner(self.targets, cluster));
-        if route.is_exempt || !route.twins.is_empty() || !owners.any(Target::is_bound) {
+        if route.is_exempt || !owners.any(Target::is_bound) {
             return;
         }
         let disabled = json!({ "@type": "type.googleapis.com/envoy.config.route.v3.FilterConfig", "disabled": true });

@@ -38,8 +38,8 @@ impl<'c> Wanted<'c> {
 }
 
 impl<'c, 'v> Comparison<'c, 'v> {
-    /// The specifier in place of `cluster_header`, which can lead to any service that matches by `routes`.
-    pub(super) fn shared(&self, default: &'c str) -> Wanted<'c> {
+    /// The specifier that can lead to any service that matches by `routes`.
+    fn shared(&self, default: &'c str) -> Wanted<'c> {
         let own = owner(self.targets, default);
         let services = self
             .targets
@@ -173,7 +173,7 @@ impl<'c, 'v> Comparison<'c, 'v> {
     }
 
     /// The clusters of the versions that Envoy has. A request for another one is better served by the fallback.
-    pub(super) fn existing(&mut self, services: &[&'c Target]) -> Vec<&'c str> {
+    fn existing(&mut self, services: &[&'c Target]) -> Vec<&'c str> {
         let mut found = Vec::new();
         for target in services {
             for cluster in &target.versions {
@@ -292,7 +292,7 @@ fn own_keys(clusters: &[&str]) -> impl Iterator<Item = (String, String)> {
     clusters.iter().map(|&it| (it.to_owned(), it.to_owned()))
 }
 
-pub(super) fn wrong_fallback(clusters: &[&str], stable: &str) -> String {
+fn wrong_fallback(clusters: &[&str], stable: &str) -> String {
     let clusters = clusters.join("`, `");
     format!(
         "it falls back to `{clusters}`, and the stable cluster is `{stable}`: requests go there when Envoy has no policy"

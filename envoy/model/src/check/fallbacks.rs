@@ -2,15 +2,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{FIX, Findings, Known, Notes, Service, has_specifier, is_served};
+use super::{FIX, Findings, Known, Notes, Service, is_served};
 use crate::installation::{add_last_known, socket_of};
-use crate::model::{Manager, Model};
+use crate::model::Model;
 use crate::target::Target;
 
-/// The `on_no_match` of a cluster specifier, or the original of twin routes.
+/// The `on_no_match` of a cluster specifier.
 pub(super) struct Fallback<'v> {
     place: String,
-    /// The name of the specifier, or the service that the twins match.
+    /// The service that the specifier is named after.
     pub(super) service: &'v str,
     pub(super) clusters: Vec<&'v str>,
     /// Whether its routes ask for an API version, which need not be the default one.
@@ -31,19 +31,6 @@ pub(super) fn all<'v>(model: &Model<'v>) -> Vec<Fallback<'v>> {
             is_marked: specifier.api().is_some(),
             clusters: Vec::from_iter(specifier.fallback),
             versions: specifier.versions().collect(),
-        }));
-        found.extend(table.routes().filter_map(|(host, route)| {
-            Some(Fallback {
-                service: route.twinned_service()?,
-                is_marked: false,
-                place: table.place_of(host, route),
-                clusters: route.action.split().into_keys().collect(),
-                versions: route
-                    .twins
-                    .iter()
-                    .filter_map(|twin| Some(twin.key?[2]))
-                    .collect(),
-            })
         }));
     }
     found
@@ -88,11 +75,10 @@ pub(super) fn check(model: &Model<'_>, known: &Known, found: &mut Findings) {
     }
     check_pinned(model, known, &mut notes);
     found.notes.extend(notes.lines());
-    let defaults = model.managers.iter().filter_map(Manager::default_cluster);
     let clusters = fallbacks
         .iter()
         .flat_map(|fallback| fallback.clusters.iter().copied());
-    check_start(model, &clusters.chain(defaults).collect(), found);
+    check_start(model, &clusters.collect(), found);
 }
 
 fn check_cluster(
@@ -220,14 +206,9 @@ fn check_start(model: &Model<'_>, clusters: &BTreeSet<&str>, found: &mut Finding
             "{effect}: only an Envoy on the controller's machine can read the last policy"
         ));
     } else if add_last_known(controller).is_some() {
-        let text = format!(
+        found.fault(format!(
             "{effect}: add the upstream filter `ombre_last_known` to the cluster `{}`, as in `ombre example minimal`",
             model.controller_name()
-        );
-        if has_specifier(model) {
-            found.fault(text);
-        } else {
-            found.note(text);
-        }
+        ));
     }
 }

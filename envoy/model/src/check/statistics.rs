@@ -1,59 +1,50 @@
 //! The options of an Envoy that hide requests from its statistics, or the statistics from the controller.
 
-use ombre_language::policy::OWN_CLUSTER;
 use serde_json::Value;
 
-use super::{Findings, Known, Summary, eight_places};
+use super::{Findings, Known, Summary};
 use crate::document::Part;
 use crate::filters::Filter;
-use crate::model::{Manager, Model, Setup};
+use crate::model::{Manager, Model};
+use crate::statistics::sinks;
 
 /// Where the filter names the cluster that gets a copy.
 const SHADOW_HEADER: &str = "x-ombre-shadow";
-/// What a sink filter has only if it lets everything through that this release reads.
-const CURRENT_FILTER: &str = "live";
+/// What a sink filter has only if it lets everything through that the controller reads.
+const WHOLE_FILTER: &str = "live";
 
 /// Checks an Envoy whose statistics a release needs.
 pub(super) fn check(model: &Model<'_>, known: &Known, summary: &Summary, found: &mut Findings) {
     let (sinks, node) = (sinks(model), model.bootstrap.text("node.id"));
     let is_read = node.is_some_and(|node| known.read.iter().any(|read| read == node));
     if sinks.is_empty() && !is_read {
-        found.fault(eight_places(
-            8,
-            "its statistics are not pushed: without them, or `ombre serve --envoy-admin`, releases cannot be analyzed",
-        ));
+        found.fault(
+            "its statistics are not pushed, so releases cannot be analyzed: run `ombre init --statistics`, or `ombre serve --envoy-admin`",
+        );
     }
     for fix in sinks.iter().flat_map(sink_fixes) {
-        let text = format!("the controller cannot use what its sink pushes: {fix}");
-        found.fault(eight_places(8, &text));
+        found.fault(format!(
+            "the controller cannot use what its sink pushes: {fix}"
+        ));
     }
-    let has_earlier_filter = sinks.iter().any(has_earlier_filter);
+    if let Some(text) = summary.uncounted_grpc(&known.serving) {
+        found.fault(text);
+    }
+    let drops_counters = sinks.iter().any(drops_counters);
     for manager in model
         .managers
         .iter()
         .filter(|manager| manager.ombre().is_some())
     {
-        if manager.setup() != Some(Setup::ClusterHeader) {
-            summary
-                .uncounted_grpc(&known.serving)
-                .into_iter()
-                .for_each(|text| found.fault(text));
-        } else if !counts_grpc(manager) {
-            found.fault(eight_places(
-                5,
-                "the filter `envoy.filters.http.grpc_stats` is missing after ombre: its statistics count failed gRPC calls as successes",
-            ));
-        }
         if configs(manager, "router").any(|router| router.flag("dynamic_stats") == Some(false)) {
             found.fault(
                 "its router has `dynamic_stats: false`, and counts no responses: remove that option",
             );
         }
-        for option in options(manager).into_iter().filter(|_| has_earlier_filter) {
-            let text = format!(
-                "its sink drops the counters that `{option}` needs, which hides failures: copy the sink's `regex`"
-            );
-            found.fault(eight_places(8, &text));
+        for option in options(manager).into_iter().filter(|_| drops_counters) {
+            found.fault(format!(
+                "its sink drops the counters that `{option}` needs, which hides failures: remove the sink, and run `ombre init --statistics`"
+            ));
         }
     }
 }
@@ -101,19 +92,6 @@ fn options(manager: &Manager<'_>) -> Vec<&'static str> {
     found
 }
 
-/// The sinks that push to the controller.
-fn sinks<'v>(model: &Model<'v>) -> Vec<Part<'v>> {
-    let controller = model.controller_name();
-    let names = [controller.as_str(), OWN_CLUSTER];
-    let sinks = model.bootstrap.items("stats_sinks").into_iter();
-    let configs = sinks.filter_map(|sink| Some(sink.get("typed_config")?.typed().1));
-    let own = configs.filter(|sink| {
-        sink.text("grpc_service.envoy_grpc.cluster_name")
-            .is_some_and(|name| names.contains(&name))
-    });
-    own.collect()
-}
-
 fn sink_fixes(sink: &Part<'_>) -> Vec<String> {
     let is_set = |option: &&str| match sink.get(option).map(|part| part.value) {
         Some(Value::Bool(is_on)) => *is_on,
@@ -135,10 +113,10 @@ fn sink_fixes(sink: &Part<'_>) -> Vec<String> {
     fixes
 }
 
-fn has_earlier_filter(sink: &Part<'_>) -> bool {
+fn drops_counters(sink: &Part<'_>) -> bool {
     let mut regexes = sink
         .descendants()
         .into_iter()
         .filter_map(|part| part.text("regex"));
-    regexes.any(|regex| regex.contains("upstream_rq_completed") && !regex.contains(CURRENT_FILTER))
+    regexes.any(|regex| regex.contains("upstream_rq_completed") && !regex.contains(WHOLE_FILTER))
 }

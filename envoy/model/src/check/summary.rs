@@ -6,19 +6,19 @@ use ombre_language::policy::Policy;
 use ombre_plan::protection::RescuePair;
 use serde_json::Value;
 
-use super::{eight_places, fallbacks, statistics};
+use super::{fallbacks, statistics};
 use crate::bypass::Bypass;
 use crate::configuration::Configuration;
 use crate::document::Part;
-use crate::model::{Manager, Model, Setup, Table};
+use crate::model::{Model, Setup, Table};
+use crate::removed_setup::RemovedSetup;
 use crate::{rescue, rescue_safety, unmanaged};
 
 /// What remains of a [`Model`] after its configuration is dropped.
 #[derive(Debug, Default)]
 pub struct Summary {
-    /// The default clusters of `cluster_header` listeners.
-    defaults: BTreeSet<String>,
-    /// The fallbacks of cluster specifiers and twins.
+    removed: Option<RemovedSetup>,
+    /// The fallbacks of cluster specifiers.
     fallbacks: BTreeSet<OwnedFallback>,
     /// The clusters that may serve gRPC behind a listener that does not count its statuses.
     uncounted: BTreeSet<String>,
@@ -48,6 +48,9 @@ impl Summary {
 
     /// A sentence for each part that does not fit this policy.
     pub fn problems(&self, policy: &Policy) -> Vec<String> {
+        if let Some(removed) = &self.removed {
+            return vec![removed.to_string()];
+        }
         let judged = policy.needs().filter(|needs| needs.reads_statistics);
         let judged = Vec::from_iter(judged.flat_map(|needs| needs.clusters).map(str::to_owned));
         let mut found = self.unknown_fallbacks(policy);
@@ -98,10 +101,10 @@ impl Summary {
         self.unsafe_rescues.values()
     }
 
-    /// A sentence for each fallback or default cluster that its service does not have.
+    /// A sentence for each fallback that its service does not have.
     pub fn unknown_fallbacks(&self, policy: &Policy) -> Vec<String> {
         let serving = Vec::from_iter(policy.serving().map(|(.., cluster)| cluster.to_owned()));
-        let mut found = self.unknown_defaults(&serving);
+        let mut found = Vec::new();
         for OwnedFallback {
             service,
             cluster,
@@ -125,11 +128,10 @@ impl Summary {
 
     /// Summarizes a configuration.
     pub fn of(model: &Model<'_>) -> Self {
-        let defaults = model.managers.iter().filter_map(Manager::default_cluster);
         let mut own = model
             .managers
             .iter()
-            .filter(|manager| manager.setup().is_some_and(|setup| setup != Setup::Xds));
+            .filter(|manager| manager.setup() == Some(Setup::Specifier));
         let is_counted = own.all(statistics::counts_grpc);
         let is_http2 = |cluster: &Part<'_>| {
             let parts = cluster.descendants();
@@ -165,27 +167,9 @@ impl Summary {
                 .any(|part| part.has("route_config")),
             unsafe_rescues: tables.flat_map(|it| unsafe_rescues(model, it)).collect(),
             fallbacks: fallbacks.collect(),
-            defaults: defaults.map(str::to_owned).collect(),
+            removed: RemovedSetup::find(model),
             uncounted: uncounted.map(|(name, _)| (*name).to_owned()).collect(),
         }
-    }
-
-    /// A sentence for each default cluster that is none of those which serve versions.
-    pub fn unknown_defaults(&self, serving: &[String]) -> Vec<String> {
-        let is_unknown = |cluster: &&String| !serving.is_empty() && !serving.contains(cluster);
-        let sentence = |cluster| {
-            eight_places(
-                4,
-                &format!(
-                    "its default cluster `{cluster}` serves no version of the policy, and gets all requests when Envoy starts without the controller: name that of the stable version"
-                ),
-            )
-        };
-        self.defaults
-            .iter()
-            .filter(is_unknown)
-            .map(sentence)
-            .collect()
     }
 
     /// A sentence if failed gRPC calls to one of these clusters would count as good ones.
@@ -193,11 +177,8 @@ impl Summary {
         let cluster = judged
             .iter()
             .find(|cluster| self.uncounted.contains(*cluster))?;
-        Some(eight_places(
-            5,
-            &format!(
-                "`{cluster}` speaks HTTP/2, and its statistics count failed gRPC calls as successes: add the filter `envoy.filters.http.grpc_stats` after ombre"
-            ),
+        Some(format!(
+            "`{cluster}` speaks HTTP/2, and its statistics count failed gRPC calls as successes: add the filter `envoy.filters.http.grpc_stats` after ombre, as `ombre init --statistics` does"
         ))
     }
 }

@@ -8,8 +8,8 @@ use serde_json::{Value, json};
 use super::{Evidence, Findings, Known, Service, Summary};
 use crate::target::Target;
 
-const EIGHT_PLACES: &str = include_str!("../../../eight-places.yaml");
-const TWINS: &str = include_str!("../../../twins.yaml");
+const PUSHING: &str = include_str!("../../../../tests/compat/envoy.yaml");
+const NATIVE: &str = include_str!("../../../native.yaml");
 const SPECIFIER: &str = include_str!("../../../minimal.yaml");
 const NAMES: &str = "use_tag_extracted_name: false";
 const SINK: &str = "envoy_grpc: { cluster_name: ombre_controller }";
@@ -76,96 +76,64 @@ fn policy(services: &[Service]) -> Known {
     }
 }
 
+/// An Envoy that pushes its statistics, and whose v2 may serve gRPC.
+fn pushing(from: &str, to: &str) -> String {
+    let http2 = "- name: demo_v2\n      http2_protocol_options: {}\n      type";
+    let clusters = "\n  clusters:\n    - { name: healthy }\n    - { name: failing }\n";
+    let complete = edited(PUSHING, "\n  clusters:\n", clusters)
+        .replace("- name: demo_v2\n      type", http2)
+        .replace(
+            "pipe: { path: ombre-run",
+            "socket_address: { address: ombre-run",
+        );
+    edited(&complete, from, to)
+}
+
 #[test]
-fn each_missing_place_is_named() {
-    let known = judging("my_service");
-    has(&check(EIGHT_PLACES, &known).faults, "");
-    for (place, from, to) in [
+fn each_fault_of_the_statistics_is_named() {
+    for (from, to, expected) in [
+        (SINK, OTHER_SINK, "`ombre init --statistics`"),
+        ("grpc_stats.v3", "other.v3", "grpc_stats` after ombre"),
+        (NAMES, "", "`use_tag_extracted_name: false`"),
+        (NAMES, &format!("{NAMES}\n      prefix: envoy"), "`prefix`"),
         (
-            "[1]",
-            "node: { id: envoy-1, cluster: ombre }",
-            "node: { cluster: ombre }",
-        ),
-        ("[2]", "root_id: poller", "root_id: other"),
-        ("[3]", "normalize_path: true", "normalize_path: false"),
-        ("[3]", "DROP_HEADER", "ALLOW"),
-        ("[4]", "prefix: x-ombre-,", "prefix: x-other-,"),
-        ("[5]", "        config:", "        other:"),
-        (
-            "[6]",
-            "cluster_header: x-ombre-cluster",
-            "cluster: my_service",
-        ),
-        ("[7]", "- name: ombre_controller", "- name: other"),
-        ("[8]", SINK, OTHER_SINK),
-        (
-            "grpc_stats",
-            "grpc_stats.v3.FilterConfig",
-            "other.v3.FilterConfig",
-        ),
-        ("`use_tag_extracted_name: false`", NAMES, ""),
-        ("`prefix`", NAMES, &format!("{NAMES}\n      prefix: envoy")),
-        (
-            "`max_data_points_per_request`",
             NAMES,
             &format!("{NAMES}\n      max_data_points_per_request: 8"),
+            "`max_data_points_per_request`",
         ),
         (
-            "`dynamic_stats: false`",
             "v3.Router",
             "v3.Router\n                      dynamic_stats: false",
-        ),
-        (
-            "`my_service` serves a version and is missing",
-            "- name: my_service",
-            "- name: other",
+            "`dynamic_stats: false`",
         ),
     ] {
-        let found = check(&edited(EIGHT_PLACES, from, to), &known).faults;
-        has(&found, place);
-        assert_eq!(found.len(), 1, "{place}: {found:?}");
+        let found = check(&pushing(from, to), &judging("demo_v2")).faults;
+        has(&found, expected);
+        assert_eq!(found.len(), 1, "{expected}: {found:?}");
     }
-    has(
-        &check(EIGHT_PLACES, &judging("ombre_controller")).faults,
-        "default cluster `my_service`",
-    );
 }
 
 #[test]
 fn sound_installations_are_fine() {
     let with = |evidence| Known {
         evidence,
-        ..judging("my_service")
+        ..judging("demo_v2")
     };
     let read = Known {
         read: vec!["envoy-1".to_owned()],
-        ..judging("my_service")
+        ..judging("demo_v2")
     };
     for (from, to, known) in [
-        (
-            "key: x-ombre-cluster,",
-            "key: x-other,",
-            with(Evidence::Statistics),
-        ),
         ("connect_timeout: 1s", "", with(Evidence::Statistics)),
         ("ombre_controller", "releases", with(Evidence::Statistics)),
-        (
-            "normalize_path",
-            "normalizePath",
-            with(Evidence::Statistics),
-        ),
-        (
-            "root_id: worker",
-            "root_id: other",
-            with(Evidence::Statistics),
-        ),
+        ("grpc_service", "grpcService", with(Evidence::Statistics)),
         (SINK, OTHER_SINK, read),
         (SINK, OTHER_SINK, with(Evidence::Nothing)),
         (SINK, OTHER_SINK, with(Evidence::Reports)),
         ("grpc_stats.v3", "other.v3", with(Evidence::Reports)),
         (NAMES, "", with(Evidence::Reports)),
     ] {
-        has(&check(&edited(EIGHT_PLACES, from, to), &known).faults, "");
+        has(&check(&pushing(from, to), &known).faults, "");
     }
 }
 
@@ -175,11 +143,10 @@ fn module_on_envoy_1_38_needs_statistics() {
         evidence: Evidence::Reports,
         ..Known::default()
     };
-    let native = include_str!("../../../native.yaml");
     for (example, minor, expected) in [
-        (native, 38, true),
-        (native, 39, false),
-        (EIGHT_PLACES, 38, false),
+        (NATIVE, 38, true),
+        (NATIVE, 39, false),
+        (PUSHING, 38, false),
     ] {
         let mut bootstrap: Value = serde_saphyr::from_str(example).expect("YAML");
         bootstrap["node"]["user_agent_build_version"] =
@@ -190,12 +157,12 @@ fn module_on_envoy_1_38_needs_statistics() {
 }
 
 #[test]
-fn earlier_sink_filter_is_named_only_where_it_matters() {
-    const EARLIER: &str = include_str!("../../../../tests/compat/2144a06/envoy/minimal.yaml");
-    let known = judging("my_service");
-    has(&check(EARLIER, &known).faults, "");
-    for (example, expected) in [(EIGHT_PLACES, ""), (EARLIER, "`regex`")] {
-        let changed = edited(example, "all_methods: false", "all_methods: true");
+fn narrow_sink_filter_is_named_only_where_it_matters() {
+    let known = judging("demo_v2");
+    let narrow = pushing("(uptime|live)", "uptime");
+    has(&check(&narrow, &known).faults, "");
+    for (example, expected) in [(pushing("", ""), ""), (narrow, "drops the counters")] {
+        let changed = edited(&example, "all_methods: false", "all_methods: true");
         has(&check(&changed, &known).faults, expected);
     }
 }
@@ -204,87 +171,124 @@ fn earlier_sink_filter_is_named_only_where_it_matters() {
 fn shadow_needs_the_mirror_policy() {
     let known = Known {
         has_shadow: true,
-        ..judging("my_service")
+        ..judging("demo_v2")
     };
     has(
-        &check(EIGHT_PLACES, &known).faults,
+        &check(&pushing("", ""), &known).faults,
         "`request_mirror_policies`",
     );
-    let route = "cluster_header: x-ombre-cluster";
-    let copying =
-        format!("{route}, request_mirror_policies: [{{ cluster_header: x-ombre-shadow }}]");
-    has(
-        &check(&edited(EIGHT_PLACES, route, &copying), &known).faults,
-        "",
-    );
+    let copying = "timeout: 15s, request_mirror_policies: [{ cluster_header: x-ombre-shadow }]";
+    has(&check(&pushing("timeout: 15s", copying), &known).faults, "");
 }
 
 #[test]
-fn each_mistake_of_twins_is_named_with_or_without_a_policy() {
-    let last =
-        "prefix: /\n                          route:\n                            cluster: demo_v1";
-    let checked = format!("{last}\n{:26}typed_per_filter_config: {{ rbac: {{}} }}", "");
-    let by_header = last.replace("cluster: demo_v1", "cluster_header: x-ombre-cluster");
-    for (from, to, expected) in [
-        ("sesame", "sesame", ""),
-        ("sesame", "the-example", "`secret` of the example"),
+fn each_mistake_is_named_with_or_without_a_policy() {
+    for (example, from, to, expected) in [
+        (SPECIFIER, "sesame", "sesame", ""),
+        (NATIVE, "sesame", "sesame", ""),
         (
+            SPECIFIER,
+            "sesame",
+            "the-example",
+            "`secret` of the example",
+        ),
+        (
+            SPECIFIER,
             "- name: ombre_controller",
             "- name: other",
             "`ombre_controller` is missing",
         ),
         (
+            SPECIFIER,
             "- x-ombre-route",
             "- other",
             "upstreams get the filter's secret",
         ),
         (
-            "exact: sesame/shop/demo_v2",
-            "exact: other/shop/demo_v2",
-            "`demo_v2` differs in `secret`",
+            SPECIFIER,
+            "sesame/demo_v2",
+            "other/demo_v2",
+            "no key for `demo_v2`",
         ),
         (
-            "  cluster: demo_v2",
-            "  cluster: demo_v1",
-            "`demo_v2` differs in `route.cluster`",
+            SPECIFIER,
+            "cluster_specifier_plugin: shop",
+            "cluster: demo_v1",
+            "no route has ombre's cluster specifier",
         ),
-        ("name: x-ombre-route", "name: other", "no route has twins"),
         (
+            SPECIFIER,
             r#""secret":"#,
             r#""originals": ["other"], "secret":"#,
             "`originals`",
         ),
-        (r#", "secret": "sesame""#, "", "has no `secret`"),
-        (last, &checked, "differs in `typed_per_filter_config"),
-        (last, &by_header, "early header mutation"),
+        (
+            SPECIFIER,
+            r#", "secret": "sesame""#,
+            "",
+            "`secret` does not match",
+        ),
+        (
+            SPECIFIER,
+            "        config:",
+            "        other:",
+            "no listener has the filter",
+        ),
+        (NATIVE, "id: envoy-1, ", "", "`node.id` is missing"),
+        (NATIVE, "ombre_poller", "other", "poller is missing"),
     ] {
         for known in [policy(&[shop()]), Known::default()] {
-            has(&check(&edited(TWINS, from, to), &known).faults, expected);
+            has(&check(&edited(example, from, to), &known).faults, expected);
         }
     }
 }
 
 #[test]
-fn twins_are_compared_with_the_policy() {
-    let twins = edited(TWINS, "  clusters:\n", "  clusters:\n    - name: demo_v3\n");
+fn removed_setup_is_the_only_finding() {
+    macro_rules! released {
+        ($name:literal) => {
+            include_str!(concat!("../../../../tests/compat/1063fe3/envoy/", $name))
+        };
+    }
+    for (example, expected) in [
+        (released!("twins.yaml"), "routes by twin routes"),
+        (released!("envoy.yaml"), "routes by `cluster_header`"),
+        (released!("native.yaml"), "routes by `cluster_header`"),
+    ] {
+        let found = check(example, &policy(&[shop()]));
+        has(&found.faults, expected);
+        has(&found.faults, "`ombre init --convert` of ombre 0.7.0");
+        assert_eq!((found.faults.len(), found.notes.len()), (1, 0));
+    }
+}
+
+#[test]
+fn specifier_is_compared_with_the_policy() {
+    let example = edited(
+        SPECIFIER,
+        "  clusters:\n",
+        "  clusters:\n    - name: demo_v3\n",
+    );
+    let tagged = Service {
+        reads_tag: true,
+        ..shop()
+    };
     for (service, expected) in [
         (
             service("shop", &["demo_v1", "demo_v3"]),
-            "no twin for `demo_v3`",
+            "no key for `demo_v3`",
+        ),
+        (
+            service("shop", &["demo_v1", "demo_v4"]),
+            "`demo_v4`: it serves a version of shop and is missing",
         ),
         (
             service("shop", &["demo_v2", "demo_v1"]),
             "does not lead to `demo_v2`",
         ),
-        (
-            Service {
-                reads_tag: true,
-                ..shop()
-            },
-            "color source `tag`",
-        ),
+        (tagged, "color source `tag`"),
     ] {
-        has(&check(&twins, &policy(&[service])).faults, expected);
+        has(&check(&example, &policy(&[service])).faults, expected);
     }
 }
 
@@ -333,29 +337,6 @@ fn fallback_of_a_specifier_is_judged_by_its_role() {
         let found = check(&example, &policy(&[service]));
         has(&found.faults, fault);
         has(&found.notes, note);
-    }
-}
-
-#[test]
-fn default_cluster_is_compared_with_default_versions() {
-    let route = "route: { cluster_header: x-ombre-cluster }";
-    let second = format!("{route}\n{:24}- {{ match: {{ path: /a }}, {route} }}", "");
-    let two = edited(EIGHT_PLACES, route, &second);
-    let own = service("shop", &["my_service"]);
-    for (configuration, services, expected) in [
-        (EIGHT_PLACES, vec![own.clone()], ""),
-        (
-            EIGHT_PLACES,
-            vec![service("shop", &["new", "my_service"])],
-            "the default version of shop has `new`",
-        ),
-        (
-            &two,
-            vec![own, service("blog", &["blog"])],
-            "also gets the requests of blog",
-        ),
-    ] {
-        has(&check(configuration, &policy(&services)).faults, expected);
     }
 }
 

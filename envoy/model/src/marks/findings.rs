@@ -6,15 +6,22 @@ use ombre_plan::version::RequestedVersion;
 use serde_json::Value;
 
 use super::{Mark, apis_of, clusters_of};
-use crate::installation::Form;
-use crate::model::{Model, Setup, Table};
+use crate::model::{Model, Table};
 use crate::routes::Route;
 use crate::target::{Target, owner};
-use crate::twins::REWRITES;
 use crate::version_path::path_version;
 
 /// A note names this many routes.
 const MAX_NAMED: usize = 6;
+/// The fields of an action in which the routes of two versions may differ on purpose.
+const REWRITES: [&str; 6] = [
+    "prefix_rewrite",
+    "regex_rewrite",
+    "path_rewrite",
+    "path_rewrite_policy",
+    "host_rewrite_literal",
+    "auto_host_rewrite",
+];
 
 /// Who reads the notes.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -32,11 +39,10 @@ struct OwnRoute<'m, 'v> {
     apis: &'m ServiceApis,
 }
 
-/// A sentence with place and fix for each mark that the filter cannot follow. `form` is that of new routes.
+/// A sentence with place and fix for each mark that the filter cannot follow.
 pub(crate) fn errors(
     model: &Model<'_>,
     (targets, all): (&[Target], &[ServiceApis]),
-    form: Form,
 ) -> Vec<String> {
     let mut found = Vec::new();
     for own in own_routes(model, targets, all) {
@@ -58,13 +64,6 @@ pub(crate) fn errors(
             }
             Some(Ok(Mark::Api(_))) => None,
         });
-    }
-    let has_twins = form == Form::Twins && !model.has_setup(Setup::Xds);
-    for apis in all.iter().filter(|it| has_twins && it.marks.is_some()) {
-        found.push(format!(
-            "{} has `marks`, which need cluster specifiers instead of twin routes: pass --convert, or omit --twins",
-            apis.service
-        ));
     }
     found
 }

@@ -5,7 +5,6 @@ use std::fmt;
 
 use ombre_plan::routing::ROUTE_HEADER;
 
-use crate::CLUSTER_HEADER;
 use crate::document::Part;
 use crate::model::Table;
 use crate::routes::Action;
@@ -98,11 +97,7 @@ impl Input {
                 found.insert(Self::Header(None));
             }
         }
-        found.retain(|input| {
-            ![ROUTE_HEADER, CLUSTER_HEADER]
-                .map(Self::header)
-                .contains(input)
-        });
+        found.remove(&Self::header(ROUTE_HEADER));
         found
     }
 

@@ -1,11 +1,8 @@
-//! Reads routes, and groups each with its twins.
+//! Reads routes, and finds what keeps a release from taking one over.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use ombre_plan::routing::ROUTE_HEADER;
-
-use super::{Action, Destination, Route, Twin};
-use crate::CLUSTER_HEADER;
+use super::{Action, Destination, Route};
 use crate::document::{Part, is_field};
 use crate::paths::PathMatch;
 use crate::unmanaged::is_mark;
@@ -116,39 +113,14 @@ impl<'v> Reader<'v> {
     }
 
     fn list(&self, parts: Vec<Part<'v>>) -> Vec<Route<'v>> {
-        let (mut routes, mut twins) = (Vec::<Route<'v>>::new(), Vec::new());
+        let mut routes = Vec::<Route<'v>>::new();
         for (number, part) in (1..).zip(parts) {
-            match twin(&part) {
-                Some(twin) => twins.push((number, twin)),
-                None => routes.extend(self.route(part, number)),
-            }
+            routes.extend(self.route(part, number));
             if let [.., first, rest] = routes.as_mut_slice()
                 && let Some(pair) = self.fraction_pair(first, rest)
             {
                 (rest.fraction, rest.action) = (Some(first.part.clone()), Action::Forward(pair));
                 routes.swap_remove(routes.len() - 2);
-            }
-        }
-        for (number, twin) in twins {
-            let paths = |route: &Part<'_>| {
-                Some(
-                    route
-                        .get("match")?
-                        .without(&["headers", "runtime_fraction"]),
-                )
-            };
-            let mut later = routes
-                .iter()
-                .enumerate()
-                .filter(|(_, route)| route.number > number);
-            let next = later.clone().next();
-            let found = later
-                .find(|(_, route)| paths(&route.part) == paths(&twin.part))
-                .or(next);
-            match found.map(|(at, _)| at).and_then(|at| routes.get_mut(at)) {
-                Some(route) => route.twins.push(twin),
-                // Without an original it is a route of its own, which needs one of ombre's headers.
-                None => routes.extend(self.route(twin.part, number)),
             }
         }
         routes
@@ -166,7 +138,6 @@ impl<'v> Reader<'v> {
             obstacle: self.obstacle(&part, &action),
             action,
             is_exempt: false,
-            twins: Vec::new(),
             part,
         })
     }
@@ -174,7 +145,7 @@ impl<'v> Reader<'v> {
     fn obstacle(&self, route: &Part<'v>, action: &Action<'v>) -> Option<&'static str> {
         let found = match action {
             Action::Forward(found) => found,
-            Action::Answer | Action::ClusterHeader => return None,
+            Action::Answer => return None,
             Action::Specifier(_) => {
                 return Some("a cluster specifier of its own chooses the cluster");
             }
@@ -189,8 +160,6 @@ impl<'v> Reader<'v> {
         Some(
             if let Some(reason) = names.iter().find_map(|name| self.reserved.get(*name)) {
                 reason
-            } else if twin(route).is_some() {
-                "it is a twin without an original route after it"
             } else if !names.iter().all(is_name) {
                 "a policy needs cluster names of at most 256 visible ASCII characters"
             } else if names.len() < found.len() {
@@ -201,12 +170,17 @@ impl<'v> Reader<'v> {
                 "its `metadata_match` picks some hosts of a cluster, which a release would bypass"
             } else if self.is_switched(route) {
                 "`layered_runtime` may override its `runtime_fraction`"
-            } else if settings.any(|entry| entry.has("typed_per_filter_config")) {
+            } else if settings
+                .clone()
+                .any(|entry| entry.has("typed_per_filter_config"))
+            {
                 "its clusters have filter settings of their own"
             } else if has("header_name") || has("use_hash_policy") {
                 "it splits by a header or a hash of its own"
             } else if self.is_overridden(route.text("route.weighted_clusters.runtime_key_prefix")) {
                 "`layered_runtime` may override its weights"
+            } else if settings.next().is_some() {
+                "its weighted clusters have settings of their own, which one route for all versions cannot keep"
             } else {
                 return None;
             },
@@ -281,9 +255,6 @@ fn action<'v>(route: &Part<'v>) -> Action<'v> {
     if let Some(name) = action.text("cluster_specifier_plugin").or(inline) {
         return Action::Specifier(name);
     }
-    if action.text("cluster_header") == Some(CLUSTER_HEADER) {
-        return Action::ClusterHeader;
-    }
     let weighted = action
         .items("weighted_clusters.clusters")
         .into_iter()
@@ -308,28 +279,4 @@ fn action<'v>(route: &Part<'v>) -> Action<'v> {
     found
         .filter(|found| found.iter().any(|to| to.weight > 0))
         .map_or(Action::Other, Action::Forward)
-}
-
-fn twin<'v>(route: &Part<'v>) -> Option<Twin<'v>> {
-    let (headers, action) = (route.items("match.headers"), action(route));
-    let header = |name| {
-        headers
-            .iter()
-            .find(|header| header.text("name") == Some(name))
-    };
-    let key = if matches!(action, Action::ClusterHeader) {
-        header(CLUSTER_HEADER).map(|_| None)?
-    } else {
-        let header = header(ROUTE_HEADER)?;
-        let value = header
-            .text("string_match.exact")
-            .or(header.text("exact_match"))?;
-        let mut pieces = value.splitn(3, '/');
-        Some([(); 3].map(|()| pieces.next().unwrap_or_default()))
-    };
-    Some(Twin {
-        part: route.clone(),
-        key,
-        action,
-    })
 }

@@ -226,7 +226,7 @@ fn routes_follow_their_service_or_are_named() {
             "settings of a cluster",
             json!([own_settings]),
             "a+b",
-            "only --twins keeps",
+            "settings of their own",
         ),
         (
             "admin",
@@ -301,20 +301,6 @@ fn fraction_that_an_operator_can_switch_is_left_to_envoy() {
 }
 
 #[test]
-fn twins_keep_settings_and_fall_back_to_stable() {
-    let clusters = json!([{ "name": "a_v1", "weight": 7 }, { "name": "a_v2", "weight": 3, "host_rewrite_literal": "two" }]);
-    let table = json!([with(
-        weighted(&[]),
-        "route.weighted_clusters.clusters",
-        clusters
-    )]);
-    let found = adopt_as(Form::Twins, &envoy(&[], &table), &[]);
-    assert_eq!(routes(&found.envoy), "twins:a_v1,a_v2>a_v1");
-    assert_eq!(found.envoy.matches("host_rewrite_literal").count(), 1);
-    assert!(!found.envoy.contains("specifier") && found.policy.contains("weight: 30 }"));
-}
-
-#[test]
 fn every_chain_and_matcher_is_adopted() {
     let own = |cluster| manager(&[], &json!([route("/", cluster)]));
     let router = [filter("router", json!({}))];
@@ -354,7 +340,7 @@ fn unrelated_cluster_is_named_with_the_option() {
     let text = envoy(&["shop_rust"], &json!([route("/", "shop")]));
     assert!(adopt(&text).notes.contains("`--versions shop,shop_rust`"));
     let versions = |list: &str| [Vec::from_iter(list.split(',').map(str::to_owned))];
-    let found = adopt_as(Form::Specifier, &text, &versions("shop,shop_rust"));
+    let found = adopt_versions(&text, &versions("shop,shop_rust"));
     assert_eq!(routes(&found.envoy), "shop,shop_rust>shop");
     for (list, expected) in [
         ("shop,shoq", "not a cluster"),
@@ -362,12 +348,7 @@ fn unrelated_cluster_is_named_with_the_option() {
         ("shop_rust,shop", "stable cluster first"),
     ] {
         let configuration = Configuration::parse(&text).unwrap();
-        let error = Adoption::first(
-            &configuration,
-            &installation(Form::Specifier),
-            &versions(list),
-        )
-        .err();
+        let error = Adoption::first(&configuration, &installation(), &versions(list)).err();
         assert!(error.unwrap().to_string().contains(expected), "{list}");
     }
 }
@@ -452,7 +433,7 @@ fn resources_of_a_control_plane_are_written_apart() {
         { "dynamic_route_configs": [{ "route_config": table }] },
         { "dynamic_active_clusters": [{ "cluster": { "name": "web" } }] },
     ] }));
-    let adoption = Adoption::first(&configuration, &installation(Form::Specifier), &[]).unwrap();
+    let adoption = Adoption::first(&configuration, &installation(), &[]).unwrap();
     let dynamic = adoption.dynamic().unwrap();
     assert_eq!(
         [

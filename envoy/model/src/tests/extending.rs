@@ -12,7 +12,7 @@ fn with_canaries(text: &str, clusters: &[&str], policy: Option<&str>) -> (String
     let (original, mut notes) = (Configuration::parse(text).unwrap(), Vec::new());
     let additions = Additions::new(&flags, "/run/delivery.sock", None, "");
     let configuration = additions.apply(&original, &mut notes).unwrap();
-    let selection = Selection::new(&configuration, Form::Specifier, &flags, &[], &[]);
+    let selection = Selection::new(&configuration, &flags, &[], &[]);
     let Some(policy) = policy else {
         return (selection.first_policy(&mut notes).unwrap(), notes);
     };

@@ -6,10 +6,9 @@ use ombre_plan::share::Share;
 
 use super::*;
 
-const TWINS: &str = include_str!("../../../twins.yaml");
-const EIGHT_PLACES: &str = include_str!("../../../eight-places.yaml");
-const DEMO: &str = include_str!("../../../envoy.yaml");
+const MINIMAL: &str = include_str!("../../../minimal.yaml");
 const NATIVE: &str = include_str!("../../../native.yaml");
+const SHARED: &str = include_str!("../../../../tests/compat/envoy.yaml");
 const ALL_PATHS: &str = r#"routes: [{ name: all, path: "/{*rest}" }]"#;
 
 /// The service `shop`, whose first cluster is the default.
@@ -46,47 +45,25 @@ fn last_known(policy: &str, decision: ServiceDecision) -> Vec<u8> {
 #[test]
 fn second_run_follows_the_policy() {
     let original = envoy(&["b", "c"], &json!([route("/", "shop")]));
-    for (form, prefix) in [(Form::Specifier, ""), (Form::Twins, "twins:")] {
-        let first = adopt_as(form, &original, &[]).envoy;
-        for (name, clusters, expected, note) in [
-            (
-                "new version",
-                &["shop", "c"][..],
-                if prefix.is_empty() {
-                    "c,shop>shop"
-                } else {
-                    "shop,c>shop"
-                },
-                "",
-            ),
-            ("retired version", &["b", "c"], "b,c>b", ""),
-            (
-                "missing cluster",
-                &["shop", "d"],
-                "shop>shop",
-                "cluster `d`: it serves a version of shop and is missing",
-            ),
-        ] {
-            let policy = policy(clusters, "bind: [shop]");
-            let found = run(Command::Update, &first, &policy).unwrap();
-            assert_eq!(
-                routes(&found.envoy),
-                format!("{prefix}{expected}"),
-                "{name}"
-            );
-            assert!(found.notes.contains(note), "{name}: {}", found.notes);
-            assert!(
-                found
-                    .envoy
-                    .contains(&format!(r#""originals":["{}"]"#, clusters[0])),
-                "{name}"
-            );
-            assert_eq!(
-                run(Command::Update, &found.envoy, &policy).unwrap().envoy,
-                found.envoy,
-                "{name}"
-            );
-        }
+    let first = adopt(&original).envoy;
+    for (name, clusters, expected, note) in [
+        ("new version", ["shop", "c"], "c,shop>shop", ""),
+        ("retired version", ["b", "c"], "b,c>b", ""),
+        (
+            "missing cluster",
+            ["shop", "d"],
+            "shop>shop",
+            "cluster `d`: it serves a version of shop and is missing",
+        ),
+    ] {
+        let policy = policy(&clusters, "bind: [shop]");
+        let found = run(Command::Update, &first, &policy).unwrap();
+        assert_eq!(routes(&found.envoy), expected, "{name}");
+        assert!(found.notes.contains(note), "{name}: {}", found.notes);
+        let originals = format!(r#""originals":["{}"]"#, clusters[0]);
+        assert!(found.envoy.contains(&originals), "{name}");
+        let again = run(Command::Update, &found.envoy, &policy).unwrap();
+        assert_eq!(again.envoy, found.envoy, "{name}");
     }
 }
 
@@ -115,162 +92,45 @@ fn second_run_adopts_new_routes_and_names_new_clusters() {
 }
 
 #[test]
-fn twins_follow_edits_of_their_route() {
-    let edited = TWINS.replace("- match:\n                            prefix: /\n                          route:", "- request_headers_to_remove: [authorization]\n                          match: { prefix: / }\n                          route:");
-    let edited = edited.replacen(
-        "cluster: demo_v2",
-        "cluster: demo_v2\n                            prefix_rewrite: /two/",
-        1,
-    );
-    let found = run(
-        Command::Update,
-        &edited,
-        &policy(&["demo_v1", "demo_v2"], ALL_PATHS),
-    )
-    .unwrap();
-    assert_eq!(
-        [
-            found.envoy.matches("[authorization]").count(),
-            found.envoy.matches("/two/").count()
-        ],
-        [3, 1]
-    );
-    assert!(
-        found.notes.contains("differs in `route.prefix_rewrite`"),
-        "{}",
-        found.notes
-    );
-}
-
-#[test]
-fn older_setups_are_converted_and_removed() {
+fn examples_are_updated_and_removed() {
     let second = r#"  - { name: pay, routes: [{ name: pay, path: /pay }], versions: [{ name: v1, cluster: demo_v2 }], default: v1 }"#;
-    let both = ["demo_v1", "demo_v2"];
-    let some_paths = r#"routes: [{ name: api, path: "/api/{*rest}" }]"#;
-    let some_methods = r#"routes: [{ name: api, path: "/{*rest}", methods: [GET, POST] }]"#;
-    for (name, text, policy, expected, is_bound) in [
-        (
-            "twins",
-            TWINS,
-            policy(&both, ALL_PATHS),
-            "demo_v1,demo_v2>demo_v1",
-            true,
-        ),
-        (
-            "twins of some paths",
-            TWINS,
-            policy(&both, some_paths),
-            "demo_v1,demo_v2>demo_v1",
-            false,
-        ),
-        (
-            "twins of some methods",
-            TWINS,
-            policy(&both, some_methods),
-            "demo_v1,demo_v2>demo_v1",
-            false,
-        ),
-        (
-            "eight places",
-            EIGHT_PLACES,
-            policy(&["my_service"], ALL_PATHS),
-            "my_service>my_service",
-            true,
-        ),
-        (
-            "demo",
-            DEMO,
-            policy(&both, ALL_PATHS),
-            "demo_v1,demo_v2>demo_v1",
-            true,
-        ),
-        (
-            "module",
-            NATIVE,
-            policy(&both, ALL_PATHS),
-            "demo_v1,demo_v2>demo_v1",
-            true,
-        ),
-        (
-            "two services",
-            DEMO,
-            policy(&["demo_v1"], ALL_PATHS) + second,
-            "demo_v1,demo_v2>demo_v1",
-            false,
-        ),
+    let one = policy(&["demo_v1", "demo_v2"], ALL_PATHS);
+    let two = policy(&["demo_v1"], ALL_PATHS) + second;
+    for (name, text, policy, removed) in [
+        ("wasm", MINIMAL, &one, "demo_v1"),
+        ("module", NATIVE, &one, "demo_v1"),
+        ("shared specifier", SHARED, &one, "demo_v1"),
+        ("two services", SHARED, &two, "several services"),
     ] {
-        let found = run(Command::Convert, text, &policy).unwrap();
-        assert_eq!(routes(&found.envoy), expected, "{name}");
-        assert_eq!(
-            found.policy.contains("bind: ["),
-            is_bound,
-            "{name}: {}",
-            found.notes
-        );
-        assert!(
-            found.policy.contains("# ours") && !found.notes.contains("anew"),
-            "{name}: {}",
-            found.notes
-        );
-        assert!(
-            found.envoy.contains(r#""specifier":true"#) && found.envoy.contains("ombre_last_known"),
-            "{name}"
-        );
-        assert!(
-            !found.envoy.contains("root_id: ") && !found.envoy.contains("key: x-ombre-"),
-            "{name}: {}",
-            found.envoy
-        );
-        for again in [Command::Update, Command::Convert] {
-            assert_eq!(
-                run(again, &found.envoy, &found.policy).unwrap().envoy,
-                found.envoy,
-                "{name}"
-            );
-        }
-        for text in [text, &found.envoy] {
-            match run(Command::Remove, text, &found.policy) {
-                Ok(plain) => {
-                    assert_eq!(
-                        routes(&plain.envoy),
-                        expected.rsplit('>').next().unwrap(),
-                        "{name}"
-                    );
-                    assert!(
-                        !Model::of(&Configuration::parse(&plain.envoy).unwrap()).has_ombre()
-                            && !plain.envoy.contains("name: ombre"),
-                        "{name}"
-                    );
-                }
-                Err(error) => assert!(
-                    name == "two services" && error.to_string().contains("several services"),
-                    "{name}: {error}"
-                ),
+        let found = run(Command::Update, text, policy).unwrap();
+        assert_eq!(routes(&found.envoy), "demo_v1,demo_v2>demo_v1", "{name}");
+        match run(Command::Remove, &found.envoy, policy) {
+            Ok(plain) => {
+                assert_eq!(routes(&plain.envoy), removed, "{name}");
+                assert!(!plain.envoy.contains("name: ombre"), "{}", plain.envoy);
             }
+            Err(error) => assert!(error.to_string().contains(removed), "{name}: {error}"),
         }
     }
 }
 
 #[test]
-fn conversion_refuses_what_one_route_cannot_do() {
-    let slow = TWINS.replacen(
-        "cluster: demo_v2",
-        "cluster: demo_v2\n                            timeout: 9s",
-        1,
+fn route_that_had_twins_is_not_dropped_silently() {
+    let clusters = json!([{ "name": "a", "weight": 7 }, { "name": "b", "weight": 3, "host_rewrite_literal": "two" }]);
+    let own_settings = with(weighted(&[]), "route.weighted_clusters.clusters", clusters);
+    let twin = with(
+        route("/", "b"),
+        "match.headers",
+        json!([{ "name": "x-ombre-route" }]),
     );
-    let rewriting = r#"routes: [{ name: all, path: "/{*rest}", rewrite: "/a{path}" }]"#;
-    for (text, rest, expected) in [
-        (slow.as_str(), ALL_PATHS, "`route.timeout`"),
-        (DEMO, rewriting, "`rewrite`"),
-        (PLAIN, ALL_PATHS, "does not have ombre"),
+    let parsed = |routes| Configuration::parse(&envoy(&[], &routes)).unwrap();
+    let result = parsed(json!([own_settings]));
+    for (earlier, expected) in [
+        (json!([twin, route("/", "a")]), 1),
+        (json!([route("/", "a")]), 0),
     ] {
-        let error = run(
-            Command::Convert,
-            text,
-            &policy(&["demo_v1", "demo_v2"], rest),
-        )
-        .unwrap_err();
-        assert!(error.to_string().contains(expected), "{error}");
+        let dropped = crate::dropped::routes(Some(&parsed(earlier)), &result, &Default::default());
+        assert_eq!(dropped.len(), expected);
     }
 }
 
@@ -369,8 +229,9 @@ fn rescue_clusters_come_and_go_with_the_policy() {
         routes(&update(&signing.to_string(), &on).envoy),
         "b,b,shop,shop>shop"
     );
-    let twins = update(&adopt_as(Form::Twins, &original, &[]).envoy, &on);
-    assert!((twins.notes + &twins.left).contains("its reads are not rescued"));
+    let unbound = on.replace("bind: [shop]", ALL_PATHS);
+    let refused = update(&without, &unbound);
+    assert!((refused.notes + &refused.left).contains("its reads are not rescued"));
 }
 
 const SLOTS: &str = "bind: [shop]\n    rollout: { slots: [v1, v2], weight: 1 }";

@@ -106,7 +106,7 @@ fn adopt_with(flags: &str, text: &str) -> Written {
     let original = Configuration::parse(text).unwrap();
     let additions = Additions::new(&flags, "/run/delivery.sock", None, "");
     let configuration = additions.apply(&original, &mut notes).unwrap();
-    let selection = Selection::new(&configuration, Form::Specifier, &flags, &[], &[]);
+    let selection = Selection::new(&configuration, &flags, &[], &[]);
     let first = SourceFile {
         name: "policy.yaml".to_owned(),
         text: selection.first_policy(&mut notes).unwrap(),
@@ -115,7 +115,7 @@ fn adopt_with(flags: &str, text: &str) -> Written {
     let loaded = load_text(&files[0].text).unwrap();
     assert_eq!(loaded.warnings, []);
     let existing = Existing::new(&loaded.policy, &files, "last-known", None);
-    let mut adoption = Adoption::update(&configuration, &installation(Form::Specifier), &existing);
+    let mut adoption = Adoption::update(&configuration, &installation(), &existing);
     adoption.complete(&original, &existing);
     written(adoption, &files[0].text)
 }

@@ -77,26 +77,20 @@ fn removal_restores_the_text_however_it_is_written() {
         ),
         ("anchors", format!("{ANCHORS}\n")),
     ] {
-        for form in [Form::Specifier, Form::Twins] {
-            let found = adopt_as(form, &text, &[]);
-            assert!(
-                routes(&found.envoy)
-                    .split(' ')
-                    .all(|route| route.contains('>')),
-                "{name}: {}",
-                found.envoy
-            );
-            assert!(!found.notes.contains("anew"), "{name}: {}", found.envoy);
-            if name.starts_with("JSON") {
-                serde_json::from_str::<Value>(&found.envoy).expect(name);
-            }
-            let plain = run(Command::Remove, &found.envoy, &found.policy)
-                .unwrap()
-                .envoy;
-            if form == Form::Specifier || name != "one item for a list" {
-                assert_eq!(plain, text, "{name}");
-            }
+        let found = adopt(&text);
+        assert!(
+            routes(&found.envoy)
+                .split(' ')
+                .all(|route| route.contains('>')),
+            "{name}: {}",
+            found.envoy
+        );
+        assert!(!found.notes.contains("anew"), "{name}: {}", found.envoy);
+        if name.starts_with("JSON") {
+            serde_json::from_str::<Value>(&found.envoy).expect(name);
         }
+        let plain = run(Command::Remove, &found.envoy, &found.policy).unwrap();
+        assert_eq!(plain.envoy, text, "{name}");
     }
 }
 

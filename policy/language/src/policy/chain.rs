@@ -13,7 +13,6 @@ use std::sync::Arc;
 use super::names::check_name;
 use super::sources::reads_plain_query;
 use super::{Policy, Service};
-use crate::problem::Problem;
 use crate::raw::RawService;
 use crate::report::Field;
 pub(crate) use link::link;
@@ -133,33 +132,5 @@ impl Policy {
     /// The service with this name, if it is in a call chain.
     pub fn chain_member(&self, service: &str) -> Option<ChainMember<'_>> {
         self.chain_members().find(|member| member.name() == service)
-    }
-
-    /// One problem for each `behind` and `assign_colors`, which the filter of this Envoy would ignore.
-    pub fn chains_refused_by(&self, envoy: &str) -> Vec<Problem> {
-        let mut problems = Vec::new();
-        for Service {
-            place,
-            chain,
-            assignments,
-            ..
-        } in &self.services
-        {
-            let keys = [
-                ("behind", chain.behind.len()),
-                ("assign_colors", assignments.len()),
-            ];
-            for (key, _) in keys.into_iter().filter(|(_, entries)| *entries > 0) {
-                let message = format!(
-                    "the filter of the Envoy {envoy} is too old for `{key}`: upgrade it first"
-                );
-                problems.push(Problem::of_field(
-                    &place.file,
-                    format!("{}.{key}", place.path),
-                    message,
-                ));
-            }
-        }
-        problems
     }
 }

@@ -1,4 +1,4 @@
-//! A cluster that Envoys get by xDS. Its defaults are the values of `envoy/envoy.yaml`.
+//! A cluster that Envoys get by xDS.
 
 mod health_check;
 mod limits;

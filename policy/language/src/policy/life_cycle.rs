@@ -279,38 +279,4 @@ impl Policy {
         }
         problems
     }
-
-    /// One problem for each member, migration and end of a version, which the filter of this Envoy would ignore.
-    pub fn life_cycles_refused_by(&self, envoy: &str) -> Vec<Problem> {
-        let mut problems = Vec::new();
-        for service in &self.services {
-            let life_cycle = &service.life_cycle;
-            for (field, key, is_used) in [
-                ("versions", "member", service.members().next().is_some()),
-                ("migrate", "migrate", life_cycle.migration.is_some()),
-                (
-                    "deprecated",
-                    "deprecated",
-                    !life_cycle.deprecated.is_empty(),
-                ),
-                ("retired", "retired", !life_cycle.retired.is_empty()),
-                (
-                    "rewrite_version",
-                    "rewrite_version",
-                    life_cycle.rewrites_version,
-                ),
-            ] {
-                let message = || {
-                    format!(
-                        "the filter of the Envoy {envoy} is too old for `{key}`: upgrade it first"
-                    )
-                };
-                let place = &service.place;
-                problems.extend(is_used.then(|| {
-                    Problem::of_field(&place.file, format!("{}.{field}", place.path), message())
-                }));
-            }
-        }
-        problems
-    }
 }

@@ -4,10 +4,8 @@ use std::collections::BTreeSet;
 
 use ombre_plan::version::RequestedVersion;
 
+use super::Service;
 use super::life_cycle::api_number;
-use super::version::DegradeTo;
-use super::{Policy, Service};
-use crate::problem::Problem;
 use crate::raw::RawService;
 use crate::report::Field;
 
@@ -71,29 +69,4 @@ fn check_known(at: &Field<'_>, number: RequestedVersion, service: &Service) {
     at.error(format!(
         "no version has the API number {number}: {known}give a version `api: {number}`, or add it to `retired`"
     ));
-}
-
-impl Policy {
-    /// One problem for each `api` of a route and each named `degrade_to`, which the filter of this Envoy would get wrong.
-    pub fn route_apis_refused_by(&self, envoy: &str) -> Vec<Problem> {
-        let mut problems = Vec::new();
-        for service in &self.services {
-            let mut targets = service.versions.iter().map(|it| it.degrade_to);
-            let has_api = service.routes.iter().any(|it| it.api.is_some());
-            let has_target = targets.any(|it| matches!(it, Some(DegradeTo::Version(_))));
-            for (field, feature, is_used) in [
-                ("routes", "the `api` of a route", has_api),
-                ("versions", "a version's name in `degrade_to`", has_target),
-            ] {
-                let place = &service.place;
-                problems.extend(is_used.then(|| {
-                    let message = format!(
-                        "the filter of the Envoy {envoy} is too old for {feature}: upgrade it first"
-                    );
-                    Problem::of_field(&place.file, format!("{}.{field}", place.path), message)
-                }));
-            }
-        }
-        problems
-    }
 }

@@ -14,7 +14,6 @@ use super::rollout::Rollout;
 use super::service::Service;
 use crate::problem::Problem;
 use crate::raw::OnNoHosts;
-use crate::report::Place;
 
 /// The needs of one service.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -103,32 +102,6 @@ impl Policy {
                 _ => None,
             });
         stages.chain(&self.debug).map(TokenPlan::header)
-    }
-
-    /// One problem for each service that the filter of this Envoy cannot run, because it is older than audiences.
-    pub fn audiences_refused_by(&self, envoy: &str) -> Vec<Problem> {
-        let message = format!(
-            "the filter of the Envoy {envoy} is too old for audiences, units in the URL and versions that share an `api`: upgrade it first"
-        );
-        let targeted = self.services.iter().filter(|service| service.is_targeted());
-        let places = targeted.map(|service| &service.place);
-        let problems = places.map(|it| Problem::of_field(&it.file, it.path.clone(), &message));
-        problems.collect()
-    }
-
-    /// One problem for each bound service, which the filter of this Envoy is too old to run.
-    pub fn bindings_refused_by(&self, envoy: &str) -> Vec<Problem> {
-        let message =
-            format!("the filter of the Envoy {envoy} is too old for `bind`: upgrade it first");
-        let bound = self
-            .services
-            .iter()
-            .filter(|service| !service.bind.is_empty());
-        let places = bound.map(|service| &service.place);
-        let problem = |place: &Place| {
-            Problem::of_field(&place.file, format!("{}.bind", place.path), &message)
-        };
-        places.map(problem).collect()
     }
 
     /// One problem for each `rewrite`, which this Envoy cannot follow because it routes by match.

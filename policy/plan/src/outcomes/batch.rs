@@ -116,30 +116,18 @@ impl Batch {
         self.traffic.get_or_insert_default()
     }
 
-    /// Removes that traffic, which controllers before 0.4.0 refuse.
+    /// Removes that traffic.
     pub const fn take_traffic(&mut self) -> Option<Traffic> {
         self.traffic.take()
     }
 
-    /// Whether it has nothing that controllers of earlier releases refuse.
+    /// Whether format 1 can hold it.
     pub fn is_plain(&self) -> bool {
         self.zone.is_empty()
             && self.traffic.is_none()
             && self.chains.is_empty()
             && self.bodies.is_empty()
             && self.versions.iter().all(|version| version.tally.is_plain())
-    }
-
-    /// Forgets what those controllers refuse. It keeps every request.
-    pub fn make_plain(&mut self) {
-        self.zone.clear();
-        self.traffic = None;
-        self.chains = ChainCounts::default();
-        self.bodies.clear();
-        self.drop_samples();
-        self.versions
-            .iter_mut()
-            .for_each(|version| version.tally.make_plain());
     }
 
     pub(super) fn drop_samples(&mut self) {
@@ -204,13 +192,11 @@ impl Batch {
     }
 
     /// Adds what [`Batch::encode_into`] wrote, up to any damage.
-    pub fn merge_encoded(&mut self, bytes: &[u8]) {
-        self.merge_as(Format::Detailed, bytes);
-    }
-
-    /// The same for what a filter of an earlier release wrote.
-    pub fn merge_encoded_plain(&mut self, bytes: &[u8]) {
-        self.merge_as(Format::Plain, bytes);
+    pub fn merge_encoded(&mut self, mut bytes: &[u8]) {
+        while let Some((version, rest)) = VersionTally::take(Format::Detailed, bytes) {
+            self.merge_version(&version);
+            bytes = rest;
+        }
     }
 
     pub(super) fn encode_as(&self, format: Format, bytes: &mut Vec<u8>) {
@@ -220,13 +206,6 @@ impl Batch {
             if format >= Format::Detailed {
                 bytes.extend(postcard::to_vec(&version.tally.details).unwrap_or_default());
             }
-        }
-    }
-
-    fn merge_as(&mut self, format: Format, mut bytes: &[u8]) {
-        while let Some((version, rest)) = VersionTally::take(format, bytes) {
-            self.merge_version(&version);
-            bytes = rest;
         }
     }
 

@@ -214,12 +214,6 @@ impl Tally {
         self.details == TallyDetails::default() && keys.all(|key| key == key.plain())
     }
 
-    /// Forgets what format 1 cannot hold.
-    pub(super) fn make_plain(&mut self) {
-        self.details = TallyDetails::default();
-        self.compact(Key::plain);
-    }
-
     /// Whether at least two requests and a tenth of all have failed.
     pub(super) fn is_burst(&self) -> bool {
         let failed = count(&self.cells, |key| {

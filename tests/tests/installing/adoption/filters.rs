@@ -56,21 +56,6 @@ pub(super) fn chain(dice: &mut Dice) -> Vec<Filter> {
     filters
 }
 
-/// The chain that twin routes support: their rate limits are not shared.
-pub(super) fn chain_for_twins(dice: &mut Dice) -> Vec<Filter> {
-    let filter = |kind, name: &str, config| Filter {
-        kind,
-        name: name.to_owned(),
-        config,
-        clears_route_cache: false,
-    };
-    // Its edit must select no other route, and it puts ombre before the authorization.
-    let edits = json!({ "mutations": { "request_mutations": [append("x-beta")] } });
-    let mut filters = dice.pick(&[vec![], vec![filter(Kind::Mutation, "edits", edits)]]);
-    filters.push(filter(Kind::Rbac, "rbac", json!({})));
-    filters
-}
-
 impl Filter {
     fn new(kind: Kind, number: u32, dice: &mut Dice) -> Self {
         let clears = dice.one_in(2);

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
-use super::Form;
 use super::dice::Dice;
 use super::filters::{self, Filter, Kind};
 
@@ -33,7 +32,6 @@ const SPLITS: [Split; 4] = [
 
 pub(super) struct Tables {
     dice: Dice,
-    form: Form,
     has_splits: bool,
     /// The routes with weights, by the words with which `init` names them.
     pub(super) splits: BTreeMap<String, Split>,
@@ -42,22 +40,18 @@ pub(super) struct Tables {
 }
 
 impl Tables {
-    pub(super) fn new(seed: u64, form: Form) -> Self {
+    pub(super) fn new(seed: u64) -> Self {
         Self {
             dice: Dice::new(seed),
-            form,
             // `init` leaves many routes to Envoy where weights differ, so half of the tables have none.
-            has_splits: form == Form::Twins || seed.is_multiple_of(2),
+            has_splits: seed.is_multiple_of(2),
             splits: BTreeMap::new(),
             chains: Vec::new(),
         }
     }
 
     pub(super) fn listener(&mut self, name: &str, port: u16) -> Value {
-        let chain = match self.form {
-            Form::Specifier => filters::chain(&mut self.dice),
-            Form::Twins => filters::chain_for_twins(&mut self.dice),
-        };
+        let chain = filters::chain(&mut self.dice);
         let mut hosts = Vec::new();
         for domains in [
             &["a.example.com", "a.example.com:8443"][..],

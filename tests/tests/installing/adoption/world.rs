@@ -15,7 +15,6 @@ use ombre_tests::release::LONG;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use super::Form;
 use super::clients::{Clients, Outcome, Request};
 use super::tables::{Split, Tables, address};
 
@@ -26,7 +25,6 @@ const ADOPTED: &str = "ombre-envoy.yaml";
 
 pub(super) struct World {
     seed: u64,
-    form: Form,
     envoy: Envoy,
     dir: TempDir,
     _second: Port,
@@ -40,9 +38,9 @@ pub(super) struct World {
 
 impl World {
     /// Starts the plain Envoy, and records how it routes.
-    pub(super) async fn start(seed: u64, form: Form, clusters: &[Value]) -> Result<Self> {
+    pub(super) async fn start(seed: u64, clusters: &[Value]) -> Result<Self> {
         let (dir, ports, second) = (tempfile::tempdir()?, Listeners::free()?, Port::free()?);
-        let mut tables = Tables::new(seed, form);
+        let mut tables = Tables::new(seed);
         let listeners = [
             tables.listener(LISTENERS[0], ports.traffic.number()),
             tables.listener(LISTENERS[1], second.number()),
@@ -61,7 +59,6 @@ impl World {
         let mut clients = Clients::new([envoy.address(), second.address()])?;
         Ok(Self {
             seed,
-            form,
             before: clients.round().await?,
             envoy,
             dir,
@@ -82,7 +79,6 @@ impl World {
         } else {
             arguments.extend(["--envoy-config", "envoy.yaml"]);
         }
-        arguments.extend((self.form == Form::Twins).then_some("--twins"));
         self.report = self.init(&arguments)?;
         self.restart().await
     }

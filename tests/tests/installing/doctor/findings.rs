@@ -1,4 +1,4 @@
-//! Findings about specifiers, twins and audiences. Where a client can see the fault, the test shows it too.
+//! Findings about specifiers and audiences. Where a client can see the fault, the test shows it too.
 
 use anyhow::{Result, ensure};
 use ombre_tests::client::Ask;
@@ -87,7 +87,7 @@ fn parsed(stack: &Stack) -> Result<Value> {
     Ok(serde_saphyr::from_str(&stack.envoy.config()?)?)
 }
 
-fn manager(config: &mut Value) -> &mut Value {
+pub(super) fn manager(config: &mut Value) -> &mut Value {
     config.pointer_mut(MANAGER).expect("a connection manager")
 }
 
@@ -95,7 +95,7 @@ fn routes(config: &mut Value) -> &mut Value {
     &mut manager(config)["route_config"]["virtual_hosts"][0]["routes"]
 }
 
-fn matcher(config: &mut Value) -> &mut Value {
+pub(super) fn matcher(config: &mut Value) -> &mut Value {
     let plugin = &mut manager(config)["route_config"]["cluster_specifier_plugins"][0];
     &mut plugin["extension"]["typed_config"]["cluster_matcher"]
 }
@@ -178,65 +178,26 @@ async fn remote_envoy_with_a_missing_fallback_is_named() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn twin_differences_and_weighted_fallbacks_are_named() -> Result<()> {
-    let run = Setup::new(SHOP).example(Example::Entry).run(async |stack| {
-        let released = Report::of(stack)?;
-        released.fails_with(&[])?;
-        released.notes("`ombre_last_known`")?;
-
-        let mut config = parsed(stack)?;
-        let all = routes(&mut config).as_array_mut().expect("routes");
-        let [.., twin, original] = all.as_mut_slice() else {
-            anyhow::bail!("no twins");
-        };
-        twin["route"]["prefix_rewrite"] = json!("/v2/");
-        original["request_headers_to_remove"] = json!(["authorization"]);
-        original["route"] = json!({ "timeout": "3s", "weighted_clusters": { "clusters": [
-            { "name": "demo_v1", "weight": 70 },
-            { "name": "demo_v2", "weight": 30 },
-        ] } });
-        let report = Report::after(stack, &config).await?;
-        report.fails_with(&[
-            &[
-                "twin for `demo_v1` differs",
-                "`request_headers_to_remove`",
-                "`route.timeout`",
-            ],
-            &[
-                "twin for `demo_v2` differs",
-                "`request_headers_to_remove`",
-                "`route.timeout`",
-            ],
-            &["falls back to `demo_v2`, the candidate"],
-        ])?;
-        report.notes("twin for `demo_v2` differs in `route.prefix_rewrite`")
-    });
-    run.await
-}
-
-#[tokio::test(flavor = "multi_thread")]
 async fn statistics_are_demanded_only_where_a_release_uses_them() -> Result<()> {
-    let policy = format!(
-        "{}    degrade: {{}}\n",
-        SHOP.replace("demo_v1", "my_service")
+    let policy = format!("{SHOP}    degrade: {{}}\n");
+    let setup = Setup::new(&policy).statistics().admin(String::new());
+    let setup = setup.edit(
+        "- name: demo_v2\n",
+        "- name: demo_v2\n      http2_protocol_options: {}\n",
     );
-    let setup = Setup::new(&policy)
-        .example(Example::EightPlaces)
-        .admin(String::new());
-    let setup = setup.edit("      connect_timeout: 1s\n", "");
     let run = setup.run(async |stack| {
         let mut config = parsed(stack)?;
         config["stats_sinks"] = json!([]);
         config["stats_config"] = json!({ "stats_matcher": { "exclusion_list": { "patterns": [{ "prefix": "cluster." }] } } });
         let filters = manager(&mut config)["http_filters"].as_array_mut().expect("filters");
-        filters.retain(|filter| filter["name"] != "envoy.filters.http.grpc_stats");
+        filters.retain(|filter| filter["name"] != "ombre_grpc_stats");
         Report::after(stack, &config).await?.fails_with(&[])?;
 
         let policy = policy.replace("degrade: {}", "degrade: { evidence: { source: statistics } }");
         stack.change_policy(&policy).await?;
         eventually(LONG, "statistics are demanded", async || {
             let faults = Report::of(stack)?.faults.join("\n");
-            let expected = ["grpc_stats` is missing", "has no statistics"];
+            let expected = ["grpc_stats` after ombre", "has no statistics"];
             ensure!(expected.iter().all(|text| faults.contains(text)), "{faults}");
             Ok(())
         })

@@ -1,12 +1,12 @@
-//! The filter's VM dies again and again in a real Envoy: each death costs one request, and the next VM has the
-//! policy from shared memory, without the controller.
+//! The filter's VM dies again and again in a real Envoy: over xDS each death costs one request, and the next VM has the
+//! policy from its configuration, without the controller.
 
-use std::fs;
 use std::path::Path;
 
 use anyhow::{Result, ensure};
 use ombre_tests::binaries;
 use ombre_tests::client::Ask;
+use ombre_tests::feed::Feed;
 use ombre_tests::poll::eventually;
 use ombre_tests::release::LONG;
 use ombre_tests::stack::Setup;
@@ -63,19 +63,17 @@ pub(crate) fn write_mortal_filter(path: &Path) -> Result<()> {
 #[tokio::test]
 async fn crashed_filter_costs_one_request_and_keeps_the_policy() -> Result<()> {
     // Without its policy the filter would send everything to v1, Envoy's default.
-    Setup::with_cluster_header(&shop("v2", ""))
+    Setup::new(&shop("v2", ""))
+        .feed(Feed::Sotw)
         .run(async |stack| {
             let mortal = stack.dir().join("mortal.wasm");
             write_mortal_filter(&mortal)?;
-            let config = stack.dir().join("envoy.yaml");
-            let filter = binaries::wasm()?.display().to_string();
-            let text = fs::read_to_string(&config)?;
-            ensure!(text.contains(&filter), "the configuration names no filter");
-            fs::write(
-                &config,
-                text.replace(&filter, &mortal.display().to_string()),
-            )?;
             stack.envoy.kill()?;
+            stack
+                .controller
+                .change_argument("--xds-wasm", &mortal.to_string_lossy())?;
+            stack.controller.restart()?;
+            stack.controller.healthy().await?;
             stack.envoy.restart()?;
             stack.envoy.ready().await?;
             stack.in_force().await?;

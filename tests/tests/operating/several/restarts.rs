@@ -18,7 +18,7 @@ use crate::operating::several::three::command;
 pub(crate) async fn restarts(number: u32) -> Result<()> {
     let mut database = database()?;
     let policy = format!("{SHOP}    rollout: {{ candidate: v2, weight: 10 }}\n");
-    let setup = Setup::with_cluster_header(&policy).arguments(&["--store", &database.url()]);
+    let setup = Setup::new(&policy).arguments(&["--store", &database.url()]);
     setup
         .run(async |stack| {
             let load = Load::start(stack.envoy.address(), CONNECTIONS, PACE, users())?;

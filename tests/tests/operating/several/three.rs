@@ -130,7 +130,8 @@ pub(crate) async fn with_three(
             format!("--access={}", file.path().display()),
         ]
     });
-    let setup = Setup::with_cluster_header(policy)
+    let setup = Setup::new(policy)
+        .statistics()
         .admin(String::new())
         .arguments(&first.each_ref().map(String::as_str));
     setup
@@ -182,12 +183,12 @@ fn over_tcp(mut config: String, controllers: [&Controller; 3]) -> String {
         );
     }
     let [token, ..] = controllers.map(Controller::token);
-    let (poller, sink) = (
-        r#""cluster": "ombre_controller""#,
+    let (filter, sink) = (
+        r#""cluster":"ombre_controller""#,
         "envoy_grpc: { cluster_name: ombre_controller }",
     );
     config
-        .replace(poller, &format!(r#"{poller}, "token": "{token}""#))
+        .replace(filter, &format!(r#"{filter}, "token": "{token}""#))
         .replace(
             sink,
             &format!("{sink}, initial_metadata: [{{ key: authorization, value: Bearer {token} }}]"),

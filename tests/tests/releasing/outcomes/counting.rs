@@ -11,11 +11,11 @@ use ombre_plan::outcomes::{Ending, Report};
 use ombre_release::fleet::Samples;
 use ombre_release::samples::Sample;
 use ombre_tests::client::{Ask, Connection, ask};
+use ombre_tests::envoy::Example;
 use ombre_tests::feed::Feed;
 use ombre_tests::misbehaving::{Conduct, Misbehaving, ask_and_leave};
 use ombre_tests::poll::{SOON, eventually};
 use ombre_tests::ports::Port;
-use ombre_tests::previous::gunzip;
 use ombre_tests::process::{Group, Process};
 use ombre_tests::release::{LONG, SHOP, hold};
 use ombre_tests::stack::{Setup, Stack};
@@ -269,7 +269,7 @@ mod long {
         let route = |name: &str, action: &str| {
             format!("- {{ match: {{ path: /shop/{name} }}, {action} }}\n                        ")
         };
-        let chosen = "route: { cluster_header: x-ombre-cluster";
+        let chosen = "route: { cluster_specifier_plugin: shop";
         let own = [
             route("direct", "direct_response: { status: 503 }"),
             route("other", "route: { cluster: demo_v2 }"),
@@ -281,9 +281,11 @@ mod long {
                 "socket",
                 &format!("{chosen}, upgrade_configs: [{{ upgrade_type: websocket }}] }}"),
             ),
-            "- match: { prefix: / }".to_owned(),
+            "# [4]".to_owned(),
         ];
-        let setup = Setup::with_cluster_header(&format!("{SHOP}{JUDGED}"));
+        let setup = Setup::new(&format!("{SHOP}{JUDGED}"))
+            .example(Example::Specifier)
+            .unbound();
         let test = async |stack: &mut Stack| {
             let conduct = |path: &str, number| match (path, number) {
                 ("/shop/socket", _) => Conduct::Upgrade,
@@ -306,10 +308,7 @@ mod long {
                 .has(&endings.map(|it| (("pages".to_owned(), it), 1)).into())
                 .await
         };
-        setup
-            .edit("- match: { prefix: / }", &own.concat())
-            .run(test)
-            .await
+        setup.edit("# [4]", &own.concat()).run(test).await
     }
 }
 
@@ -353,13 +352,9 @@ mod wasm {
     #[tokio::test]
     async fn mixed_fleet_counts_each_request_once() -> Result<()> {
         let test = async |stack: &mut Stack| {
-            let (old, new) = (stack.dir().join("old.wasm"), binaries::wasm()?);
-            gunzip(
-                &binaries::workspace().join("tests/compat/2144a06/ombre.wasm.gz"),
-                &old,
-            )?;
-            let edit = (&*new.to_string_lossy(), &*old.to_string_lossy());
-            let old = stack.another_envoy("envoy-2", &[edit]).await?;
+            // Its filter cannot report, and its requests go to the fallback.
+            let edit = (r#""cluster":"ombre_controller""#, r#""cluster":"nowhere""#);
+            let silent = stack.another_envoy("envoy-2", &[edit]).await?;
             let recording = Recording::start(stack, 1).await?;
             // The Envoy that only pushes statistics counts from its second message on.
             let is_whole = async || {
@@ -379,7 +374,7 @@ mod wasm {
                 Ok(())
             };
             eventually(LONG, "both Envoys are seen", is_whole).await?;
-            for (address, requests) in [(stack.envoy.address(), 30), (old.address(), 7)] {
+            for (address, requests) in [(stack.envoy.address(), 30), (silent.address(), 7)] {
                 for number in 0..requests {
                     ask(address, &user("/shop/a", number)).await?;
                 }
@@ -405,6 +400,6 @@ mod wasm {
         let policy = format!(
             "{SHOP}    rollout: {{ candidate: v2, weight: 0 }}\n    degrade: {{ evidence: {{ interval: 2s }} }}\n"
         );
-        Setup::with_cluster_header(&policy).run(test).await
+        Setup::new(&policy).statistics().run(test).await
     }
 }

@@ -43,22 +43,14 @@ fn clusters_with_v3(port: u16) -> String {
 
 /// Envoy starts with the cluster of v3, or the controller would refuse the policy. Its host is that of v2, which has
 /// port 9002 in the examples.
-fn with_cluster(policy: &str, example: Example) -> Setup {
-    let setup = Setup::new(policy).example(example);
+fn with_cluster(policy: &str) -> Setup {
+    let setup = Setup::new(policy).example(Example::Specifier);
     setup.edit(CLUSTERS, &clusters_with_v3(9002))
 }
 
 async fn add_route(stack: &mut Stack, route: &str) -> Result<()> {
     let routes = " routes:\n";
     reload(stack, routes, &format!("{routes}{:24}- {route}\n", "")).await
-}
-
-async fn add_twin(stack: &mut Stack) -> Result<()> {
-    let header =
-        format!("{{ name: x-ombre-route, string_match: {{ exact: {SECRET}/shop/demo_v3 }} }}");
-    let twin =
-        format!("{{ match: {{ prefix: /, headers: [{header}] }}, route: {{ cluster: demo_v3 }} }}");
-    add_route(stack, &twin).await
 }
 
 async fn add_key(stack: &mut Stack) -> Result<()> {
@@ -107,46 +99,18 @@ async fn is_promoted_after_a_retry(stack: &Stack) -> Result<()> {
     eventually(LONG, "requests reach the candidate", promote).await
 }
 
-async fn without_twin(setup: Setup, is_v1_dead: bool) -> Result<()> {
-    let test = async |stack: &mut Stack| {
-        if is_v1_dead {
-            stack.v1.close();
-        }
-        is_withdrawn(stack).await?;
-        add_twin(stack).await?;
-        is_promoted_after_a_retry(stack).await
-    };
-    setup.run(test).await
-}
-
-fn twins(v1: &str, source: &str) -> Setup {
-    with_cluster(&policy(v1, source), Example::Entry)
-}
-
 async fn without_key(policy: &str) -> Result<()> {
     let test = async |stack: &mut Stack| {
         is_withdrawn(stack).await?;
         add_key(stack).await?;
         is_promoted_after_a_retry(stack).await
     };
-    with_cluster(policy, Example::Specifier).run(test).await
+    with_cluster(policy).run(test).await
 }
 
 #[tokio::test]
 async fn missing_key_judged_by_statistics() -> Result<()> {
     without_key(&policy("", STATISTICS)).await
-}
-
-#[tokio::test]
-async fn missing_cluster_of_the_cluster_header() -> Result<()> {
-    let test = async |stack: &mut Stack| {
-        is_withdrawn(stack).await?;
-        let clusters = clusters_with_v3(stack.v2.address().port());
-        reload(stack, CLUSTERS, &clusters).await?;
-        is_promoted_after_a_retry(stack).await
-    };
-    let setup = super::without_statistics(&policy(V1, ""));
-    setup.example(Example::Full).run(test).await
 }
 
 #[tokio::test]
@@ -162,7 +126,7 @@ async fn internal_redirects_withdraw_nothing() -> Result<()> {
         let _v2 = Misbehaving::in_place_of(&stack.v2, conduct).await?;
         is_left_alone(stack, &["/shop/old"]).await
     };
-    let setup = with_cluster(&policy("", ""), Example::Specifier);
+    let setup = with_cluster(&policy("", ""));
     setup.run(test).await
 }
 
@@ -187,8 +151,6 @@ async fn is_left_alone(stack: &Stack, paths: &[&str]) -> Result<()> {
 }
 
 mod long {
-    use ombre_tests::{binaries, previous};
-
     use super::*;
 
     #[tokio::test]
@@ -198,41 +160,34 @@ mod long {
     }
 
     #[tokio::test]
-    async fn missing_twin_behind_a_released_filter() -> Result<()> {
-        let test = async |stack: &mut Stack| {
-            let (released, own) = (stack.dir().join("released.wasm"), binaries::wasm()?);
-            let packed = binaries::workspace().join("tests/compat/43b4065/ombre.wasm.gz");
-            previous::gunzip(&packed, &released)?;
-            reload(stack, &own.to_string_lossy(), &released.to_string_lossy()).await?;
-            is_withdrawn(stack).await
-        };
-        twins(V1, "").run(test).await
+    async fn missing_key_with_a_dead_fallback() -> Result<()> {
+        for policy in [policy(V1, ""), policy("", ""), policy("", STATISTICS)] {
+            let test = async |stack: &mut Stack| {
+                stack.v1.close();
+                is_withdrawn(stack).await?;
+                add_key(stack).await?;
+                is_promoted_after_a_retry(stack).await
+            };
+            with_cluster(&policy).run(test).await?;
+        }
+        Ok(())
     }
 
     #[tokio::test]
-    async fn missing_twin_with_any_original() -> Result<()> {
-        without_twin(twins(V1, ""), false).await?;
-        without_twin(twins(V1, ""), true).await?;
-        without_twin(twins("", STATISTICS), true).await?;
-        let originals = r#""originals": ["demo_v1"], "secret""#;
-        without_twin(twins("", "").edit(r#""secret""#, originals), false).await
-    }
-
-    #[tokio::test]
-    async fn missing_twin_on_one_of_two_envoys() -> Result<()> {
+    async fn missing_key_on_one_of_two_envoys() -> Result<()> {
         let test = async |stack: &mut Stack| {
             let stale = stack.another_envoy("envoy-2", &[]).await?;
-            add_twin(stack).await?;
+            add_key(stack).await?;
             let _load = Load::start(stale.address(), 2, PACE, users())?;
             is_withdrawn(stack).await
         };
-        twins("", "").run(test).await
+        with_cluster(&policy("", "")).unbound().run(test).await
     }
 
     #[tokio::test]
     async fn routes_of_envoy_withdraw_nothing() -> Result<()> {
         let test = async |stack: &mut Stack| {
-            add_twin(stack).await?;
+            add_key(stack).await?;
             for route in [
                 "{ match: { path: /shop/own }, route: { cluster: demo_v1 } }",
                 "{ match: { path: /shop/denied }, direct_response: { status: 403 } }",
@@ -241,11 +196,6 @@ mod long {
             }
             is_left_alone(stack, &["/shop/own", "/shop/denied"]).await
         };
-        twins("", "").run(test).await
-    }
-
-    #[tokio::test]
-    async fn missing_twin_with_a_retired_original() -> Result<()> {
-        without_twin(twins("", ""), true).await
+        with_cluster(&policy("", "")).unbound().run(test).await
     }
 }

@@ -118,37 +118,7 @@ async fn token_leads_only_to_its_canary_and_expires_without_the_controller() -> 
 }
 
 mod long {
-    use ombre_plan::filter_kind::FilterKind;
-    use ombre_tests::binaries;
-    use ombre_tests::standing::{GatewaySettings, ServiceSettings};
-
     use super::*;
-
-    #[tokio::test(flavor = "multi_thread")]
-    async fn test_does_not_start_with_a_released_filter() -> Result<()> {
-        let archive = binaries::workspace().join("tests/compat/05c0a47/ombre.wasm.gz");
-        let unpacked = std::process::Command::new("gunzip")
-            .arg("-c")
-            .arg(archive)
-            .output()?;
-        let released = tempfile::NamedTempFile::new()?;
-        fs::write(&released, unpacked.stdout)?;
-        let settings = GatewaySettings {
-            filter: FilterKind::Wasm,
-            filter_file: Some(released.path().to_owned()),
-            ..GatewaySettings::new([ServiceSettings::new("shop")])
-        };
-        let job = "release shop --build a --smoke false -- true";
-        let refusal = settings
-            .run(async |gateway| Ok(gateway.ombre(job).await.err()))
-            .await?;
-        let refusal = refusal.context("the job has succeeded")?.to_string();
-        ensure!(
-            refusal.contains("have not confirmed the smoke test's token: envoy-1 ("),
-            refusal
-        );
-        Ok(())
-    }
 
     #[tokio::test]
     async fn service_without_degrade_is_tested_too() -> Result<()> {

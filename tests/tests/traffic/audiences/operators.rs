@@ -1,18 +1,16 @@
-//! Audiences as an operator meets them: lists that change, explanations, judging, and filters that are too old.
+//! Audiences as an operator meets them: lists that change, explanations, and judging.
 
 use std::fs;
 
 use anyhow::{Context, Result, ensure};
 use ombre_language::explain::read_trace;
-use ombre_tests::envoy::Example;
 use ombre_tests::feed::Feed;
 use ombre_tests::load::{Load, Shot};
 use ombre_tests::poll::{SOON, eventually};
-use ombre_tests::previous::gunzip;
 use ombre_tests::release::{CONNECTIONS, LONG, PACE, SHOP, phase, release};
 use ombre_tests::stack::{Setup, Stack};
 use ombre_tests::upstream::Faults;
-use ombre_tests::{binaries, with_feed};
+use ombre_tests::with_feed;
 use serde_json::Value;
 
 use super::{on_v2, page, served_by};
@@ -163,51 +161,4 @@ async fn candidate_is_compared_within_its_audience() -> Result<()> {
         phase(stack, "failed_back").await.map(drop)
     })
     .await
-}
-
-mod wasm {
-    use super::*;
-
-    #[tokio::test]
-    async fn policy_is_refused_while_a_released_filter_serves() -> Result<()> {
-        let dir = tempfile::tempdir()?;
-        let (fixtures, wasm) = (
-            binaries::workspace().join("tests/compat/2144a06"),
-            dir.path().join("released.wasm"),
-        );
-        gunzip(&fixtures.join("ombre.wasm.gz"), &wasm)?;
-        let config = fs::read_to_string(fixtures.join("envoy/envoy.yaml"))?;
-        let config = config.replace("target/ombre.wasm", &wasm.display().to_string());
-        let limited = format!(
-            "{SHOP}    rollout: {{ candidate: v2, weight: 100, audience: {{ header: x-ring, is: beta }} }}\n"
-        );
-        let setup = Setup::new(SHOP).feed(Feed::File).example(Example::Full);
-        setup
-            .edit(&Example::Full.template()?, &config)
-            .run(async |stack| {
-                stack.save_policy(&limited)?;
-                refusal(stack, "is too old for audiences").await?;
-
-                // A controller that starts knows no Envoy yet, and publishes the policy. The filter must not skip the audience.
-                stack.envoy.kill()?;
-                stack.controller.kill()?;
-                fs::remove_dir_all(stack.controller.state_dir())?;
-                stack.controller.restart()?;
-                stack.controller.healthy().await?;
-                stack.envoy.restart()?;
-                stack.envoy.ready().await?;
-                eventually(LONG, "the status names the old filter", async || {
-                    let status = stack.controller.json("/v1/status").await?.to_string();
-                    ensure!(
-                        status.contains("until then it rejects the policy"),
-                        "{status}"
-                    );
-                    ensure!(stack.envoy.sum("rejected").await? > 0);
-                    Ok(())
-                })
-                .await?;
-                stack.on_every_worker(&page(&[]), served_by("v1")).await
-            })
-            .await
-    }
 }

@@ -3,11 +3,9 @@
 use std::collections::BTreeSet;
 
 use ombre_plan::filter_kind::FilterKind;
-use ombre_tests::binaries;
 use ombre_tests::cache::Cache;
 use ombre_tests::client::Connection;
 use ombre_tests::feed::Feed;
-use ombre_tests::previous::gunzip;
 
 use super::*;
 
@@ -34,26 +32,6 @@ mod wasm {
     #[tokio::test(flavor = "multi_thread")]
     async fn user_crosses_every_hop_by_polling() -> Result<()> {
         user_crosses_every_hop(Feed::File, FilterKind::Wasm, USERS).await
-    }
-
-    #[tokio::test(flavor = "multi_thread")]
-    async fn older_filter_is_named_and_keeps_serving() -> Result<()> {
-        let older = tempfile::NamedTempFile::new()?;
-        gunzip(
-            &binaries::workspace().join("tests/compat/e95df50/ombre.wasm.gz"),
-            older.path(),
-        )?;
-        let mut settings = GatewaySettings::new(declare("old", STEADY));
-        settings.filter_file = Some(older.path().to_owned());
-        settings
-            .run(async |gateway| {
-                let chain = Chain::connect(gateway, "old")?;
-                ensure!(versions(&gateway.ask(&chain.read()).await?)? == ["home"; 3]);
-                let status = gateway.ombre("status").await?;
-                ensure!(status.contains("is too old for `behind`"), status);
-                Ok(())
-            })
-            .await
     }
 }
 

@@ -80,8 +80,7 @@ async fn full_home_keeps_serving_its_users(story: Story<'_>) -> Result<()> {
 
 mod long {
     use ombre_plan::filter_kind::FilterKind;
-    use ombre_tests::binaries;
-    use ombre_tests::previous::gunzip;
+    use ombre_tests::previous;
 
     use super::*;
 
@@ -164,38 +163,16 @@ mod long {
     #[tokio::test(flavor = "multi_thread")]
     async fn last_releases_filter_follows_the_share() -> Result<()> {
         let older = tempfile::NamedTempFile::new()?;
-        gunzip(
-            &binaries::workspace().join("tests/compat/e95df50/ombre.wasm.gz"),
-            older.path(),
-        )?;
-        let services = [ServiceSettings::new("full"), released_quickly("shop")]
-            .map(ServiceSettings::with_degrade_to);
+        previous::write_filter(older.path())?;
+        let services = [ServiceSettings::new("full").with_degrade_to()];
         let settings = GatewaySettings {
             filter: FilterKind::Wasm,
             filter_file: Some(older.path().to_owned()),
             ..GatewaySettings::new(services)
         };
-        let release = async |story: Story<'_>| {
-            let [_own, moved] = story.begin(story.by_path()).await?;
-            story.service.v2.close();
-            are_served_by(&moved, "home").await?;
-            let verdict = story
-                .gateway
-                .ombre("release shop --build r2 -- true")
-                .await?;
-            ensure!(
-                verdict.contains("requests of a failover could not reach it"),
-                verdict
-            );
-            Ok(())
-        };
         settings
             .run(async |gateway| {
-                tokio::try_join!(
-                    full_home_keeps_serving_its_users(Story::of(gateway, "full")?),
-                    release(Story::of(gateway, "shop")?)
-                )
-                .map(drop)
+                full_home_keeps_serving_its_users(Story::of(gateway, "full")?).await
             })
             .await
     }

@@ -1,5 +1,16 @@
 //! Counting between releases changes nothing for clients and upstreams, and claims nothing that it cannot count.
 
+use std::path::Path;
+
+use axum::Router;
+use axum::body::Bytes;
+use axum::http::request::Parts;
+use axum::http::{Response, StatusCode};
+use axum::response::IntoResponse;
+use axum::routing::post;
+use tokio::net::UnixListener;
+use tokio::task::JoinSet;
+
 use super::*;
 
 #[tokio::test(flavor = "multi_thread")]
@@ -64,45 +75,57 @@ async fn headers(story: Story<'_>) -> Result<Vec<String>> {
     Ok(lines)
 }
 
-mod wasm {
-    use ombre_plan::filter_kind::FilterKind;
-    use ombre_tests::binaries;
-    use ombre_tests::previous::gunzip;
+#[tokio::test(flavor = "multi_thread")]
+async fn envoy_whose_reports_do_not_arrive_is_shown_as_not_counted() -> Result<()> {
+    GatewaySettings::new([ServiceSettings::new("shop").with_degrade_to()])
+        .run(async |gateway| {
+            let socket = gateway.controller.local_socket();
+            let _proxy = without_reports(&socket, &socket.with_file_name("proxy.sock"))?;
+            let config = gateway.envoy.config()?;
+            let config = config.replace("delivery.sock", "proxy.sock");
+            gateway.envoy.restart_with(&config)?;
+            gateway.envoy.ready().await?;
+            let story = Story::of(gateway, "shop")?;
+            gateway.is_served_by(&story.by_path(), "v2").await?;
+            story.version("v2", |it| it.health == "not_counted").await?;
 
-    use super::*;
+            story.service.v2.set_faults(outage());
+            let begun = Instant::now();
+            let clients = story.clients(story.by_path());
+            next_requests(&clients, 30).await?;
+            ensure!(clients.since(begun).iter().all(|it| it.is_from("v2")));
+            let v2 = story.version("v2", |it| it.health == "not_counted").await?;
+            ensure!(v2.share.is_none() && v2.traffic.errors.is_none(), "{v2:#?}");
+            let uncounted = story.health().await?.uncounted_envoys;
+            ensure!(
+                matches!(&uncounted[..], [one] if one.contains("envoy-1")),
+                "{uncounted:?}"
+            );
+            let status = gateway.ombre("status").await?;
+            ensure!(
+                status.contains("not counted: the requests at the Envoy"),
+                status
+            );
+            Ok(())
+        })
+        .await
+}
 
-    #[tokio::test(flavor = "multi_thread")]
-    async fn older_filter_is_shown_as_not_counted() -> Result<()> {
-        let older = tempfile::NamedTempFile::new()?;
-        let packed = binaries::workspace().join("tests/compat/05c0a47/ombre.wasm.gz");
-        gunzip(&packed, older.path())?;
-        let settings = GatewaySettings {
-            filter: FilterKind::Wasm,
-            filter_file: Some(older.path().to_owned()),
-            ..GatewaySettings::new([ServiceSettings::new("shop").with_degrade_to()])
-        };
-        settings
-            .run(async |gateway| {
-                let story = Story::of(gateway, "shop")?;
-                story.service.v2.set_faults(outage());
-                let begun = Instant::now();
-                let clients = story.clients(story.by_path());
-                let v2 = story.version("v2", |it| it.health == "not_counted").await?;
-                ensure!(v2.share.is_none() && v2.traffic.errors.is_none(), "{v2:#?}");
-                let uncounted = story.health().await?.uncounted_envoys;
-                ensure!(
-                    matches!(&uncounted[..], [one] if one.contains("envoy-1")),
-                    "{uncounted:?}"
-                );
-                let status = gateway.ombre("status").await?;
-                ensure!(
-                    status.contains("not counted: the requests at the Envoy"),
-                    status
-                );
-                next_requests(&clients, 10).await?;
-                ensure!(clients.since(begun).iter().all(|it| it.is_from("v2")));
-                Ok(())
-            })
-            .await
-    }
+/// Serves at `path` a proxy for the controller's socket that lacks the route of the reports.
+fn without_reports(controller: &Path, path: &Path) -> Result<JoinSet<std::io::Result<()>>> {
+    #[expect(clippy::disallowed_methods, reason = "its server redirects nothing")]
+    let client = reqwest::Client::builder().unix_socket(controller).build()?;
+    let forward = async move |head: Parts, body: Bytes| {
+        let request = client.request(head.method, format!("http://controller{}", head.uri));
+        match request.headers(head.headers).body(body).send().await {
+            Ok(response) => Response::<reqwest::Body>::from(response).into_response(),
+            Err(_) => StatusCode::BAD_GATEWAY.into_response(),
+        }
+    };
+    let proxy = Router::new()
+        .route("/v1/delivery/outcomes", post(StatusCode::NOT_FOUND))
+        .fallback(forward);
+    let mut task = JoinSet::new();
+    task.spawn(axum::serve(UnixListener::bind(path)?, proxy).into_future());
+    Ok(task)
 }

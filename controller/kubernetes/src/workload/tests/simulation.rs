@@ -265,8 +265,8 @@ impl Simulation {
     }
 
     fn publish(&mut self) {
-        let mut candidate = Deployment::new(0, &json!({}), &json!({}));
-        candidate.record = self.record().map(str::to_owned);
+        let record = self.record().map(str::to_owned);
+        let candidate = Deployment { record };
         self.world.objects.deployments.items = Some(BTreeMap::from([(
             key().sibling(CANDIDATE),
             Arc::new(candidate),

@@ -135,7 +135,6 @@ impl Pipeline {
         self.status(engine)
             .jobs
             .into_iter()
-            .flatten()
             .map(|job| job.text)
             .collect()
     }

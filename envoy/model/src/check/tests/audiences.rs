@@ -33,7 +33,7 @@ fn address_must_not_come_from_the_client() {
         ),
     ] {
         let changed = edited(
-            TWINS,
+            SPECIFIER,
             "http_filters:",
             &format!("{setting}\n{:16}http_filters:", ""),
         );
@@ -73,6 +73,9 @@ fn claims_must_be_stored_under_their_name() {
             claims,
             ..shop()
         }]);
-        has(&check(&edited(TWINS, from, to), &known).faults, expected);
+        has(
+            &check(&edited(SPECIFIER, from, to), &known).faults,
+            expected,
+        );
     }
 }

@@ -1,14 +1,13 @@
 //! JSON that the filter has to decode, or cannot read at all.
 
 use std::collections::BTreeSet;
-use std::path::Path;
 
 use ombre_plan::json::JsonRules;
 use ombre_tests::binaries;
 use ombre_tests::client::ask;
 use ombre_tests::compression::gzip;
 use ombre_tests::poll::eventually;
-use ombre_tests::previous::gunzip;
+use ombre_tests::previous;
 use ombre_tests::release::LONG;
 
 use super::*;
@@ -118,12 +117,11 @@ async fn each_store_has_its_own_hashes_and_accepts_unkeyed_ones() -> Result<()> 
 #[tokio::test(flavor = "multi_thread")]
 async fn filter_of_the_last_release_finds_lost_keys() -> Result<()> {
     let mut shop = shop_with_lost_keys().await?;
-    let released = Path::new(env!("CARGO_MANIFEST_DIR")).join("compat/5aaa92b/ombre.wasm.gz");
-    gunzip(&released, &shop.site.path("ombre.wasm"))?;
+    previous::write_filter(&shop.site.path("ombre.wasm"))?;
     shop.site.run_envoy("ombre-envoy.yaml").await?;
     shop.site.settle().await?;
     let _load = shop.users(&call())?;
-    ensure!(refused_keys(&shop)? == unkeyed());
+    ensure!(refused_keys(&shop)?.is_disjoint(&unkeyed()));
     Ok(())
 }
 

@@ -2,9 +2,8 @@
 
 use std::ops::Range;
 
-use ombre_tests::binaries::workspace;
 use ombre_tests::client::Connection;
-use ombre_tests::previous::gunzip;
+use ombre_tests::previous;
 
 use super::*;
 use crate::installing::adoption::dice::Dice;
@@ -91,10 +90,14 @@ async fn adopt(seed: u64) -> Result<()> {
     site.doctor(0, "is configured correctly").await?;
     ensure!(routes_as(&site, &before).await.context("adopted")? > 0);
 
-    let released = workspace().join("tests/compat/5aaa92b/ombre.wasm.gz");
-    gunzip(&released, &site.path("ombre.wasm"))?;
+    previous::write_filter(&site.path("ombre.wasm"))?;
     restart(&mut site).await?;
-    ensure!(routes_as(&site, &before).await.context("older filter")? > 0);
+    ensure!(
+        routes_as(&site, &before)
+            .await
+            .context("the last release's filter")?
+            > 0
+    );
 
     write_mortal_filter(&site.path("ombre.wasm"))?;
     restart(&mut site).await?;
