@@ -154,6 +154,10 @@ static_resources:
                         - name: checkout-flow-v2_treatment
                           headers: [{ name: x-ombre-group, string_match: { safe_regex: { regex: "(.*,)?checkout-flow-v2=treatment(,.*)?" } } }]
                       routes:
+                        # A server may resolve a `..` that Envoy does not, as in /shop/..;/api/v2/a, and so serve a path
+                        # with a limit under the name of another route.
+                        - match: { safe_regex: { regex: '(?i).*(/|\\|%2f|%5c)(\.|%2e){2}([/;\\%].*)?' } }
+                          direct_response: { status: 400, body: { inline_string: the path hides a dot segment } }
                         - match: { prefix: / }
                           route: { cluster_specifier_plugin: shop, timeout: 15s }
                   request_headers_to_remove: [x-ombre-route]

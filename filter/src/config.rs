@@ -9,8 +9,6 @@ use ombre_plan::routing::SHORTEST_SECRET;
 use ombre_plan::switches::Switches;
 use serde::{Deserialize, Serialize};
 
-use crate::entry::Form;
-
 /// A worker's configuration: where its documents come from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum WorkerConfig<'a> {
@@ -126,14 +124,6 @@ impl EntryConfig {
         config.secret.check_secret()?;
         config.token = config.token.or_else(Token::of_environment);
         Ok(config)
-    }
-
-    /// How its listener follows the filter.
-    pub fn form(&self) -> Form {
-        match self.specifier {
-            true => Form::Specifier(self.secret.clone()),
-            false => Form::Match(self.secret.clone()),
-        }
     }
 }
 

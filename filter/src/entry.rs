@@ -9,7 +9,7 @@ use ombre_plan::headers::HeaderMap;
 use ombre_plan::page;
 use ombre_plan::routing::Routing;
 
-use crate::config::Token;
+use crate::config::{EntryConfig, Token};
 use crate::host::{HttpResponse, HttpStream};
 use crate::request_table::RequestTable;
 
@@ -38,6 +38,14 @@ pub struct PendingResponses {
 }
 
 impl Form {
+    /// The form that a filter entry asks for.
+    pub fn of(entry: &EntryConfig) -> Self {
+        match entry.specifier {
+            true => Self::Specifier(entry.secret.clone()),
+            false => Self::Match(entry.secret.clone()),
+        }
+    }
+
     /// How routes follow a decision.
     pub const fn routing(&self) -> Routing {
         match self {

@@ -100,7 +100,7 @@ impl Role {
             return Ok(Self::Worker);
         }
         let config = EntryConfig::parse(&configuration)?;
-        add(config.form(), WorkerConfig::Poller)?;
+        add(Form::of(&config), WorkerConfig::Poller)?;
         if config.backend_header {
             with_vm(|vm| vm.use_backend_header(root));
         }

@@ -91,8 +91,11 @@ impl ModuleFilter {
     pub(crate) fn on_request_headers(&self, host: &impl RequestHost) -> Flow {
         let flow = BUFFERS.with_borrow_mut(|buffers| {
             let flow = self.plan.read(|plan| {
-                panics::catch(|| self.decide(host, plan, buffers))
-                    .unwrap_or_else(|| restore(host, plan, buffers.headers()))
+                panics::catch(|| self.decide(host, plan, buffers)).unwrap_or_else(|| {
+                    // They would name, and pin the client to, a version that does not answer.
+                    drop(buffers.take_response());
+                    restore(host, plan, buffers.headers())
+                })
             });
             if let Some(counted) = buffers.take_counted() {
                 outcomes::record(|recorder| recorder.on_request(host, host.id(), counted));

@@ -61,12 +61,22 @@ impl Envoy {
 impl Envoys {
     /// The path rewrites of a policy, if an Envoy that serves cannot follow them.
     pub(crate) fn refused_rewrites(&self, policy: &Policy) -> Vec<Problem> {
+        self.routed_by_match(|envoy| policy.rewrites_refused_by(envoy))
+    }
+
+    /// The routes' timeouts of a policy, if an Envoy that serves cannot apply them.
+    pub(crate) fn ignored_timeouts(&self, policy: &Policy) -> Vec<Problem> {
+        self.routed_by_match(|envoy| policy.timeouts_ignored_by(envoy))
+    }
+
+    /// The problems of the first Envoy that has routes of its own.
+    fn routed_by_match(&self, problems: impl Fn(&str) -> Vec<Problem>) -> Vec<Problem> {
         // Most policies have none, and listing the Envoys copies all of them.
-        if policy.rewrites_refused_by("").is_empty() {
+        if problems("").is_empty() {
             return Vec::new();
         }
-        let refusing = self.live().into_iter().find(|it| it.entry.routes_by_match);
-        refusing.map_or_else(Vec::new, |it| policy.rewrites_refused_by(&it.id.name))
+        let first = self.live().into_iter().find(|it| it.entry.routes_by_match);
+        first.map_or_else(Vec::new, |it| problems(&it.id.name))
     }
 
     /// Notes the services that the Envoy of a poll may have.
@@ -106,6 +116,7 @@ pub(crate) struct FilterCheck<C> {
 impl<C: PolicyCheck> PolicyCheck for FilterCheck<C> {
     async fn check(&self, policy: &Policy) -> Result<(), Problems> {
         let mut problems = self.envoys.refused_rewrites(policy);
+        problems.extend(self.envoys.ignored_timeouts(policy));
         problems.extend(self.envoys.hidden_members(policy));
         if let Err(found) = self.and.check(policy).await {
             problems.extend(found.iter().cloned());

@@ -121,11 +121,12 @@ impl Installation {
             ("SEND", request) => drop(self.request(request)?.send().await?),
             ("OUTAGE", service) => {
                 let (path, awaited) = (format!("/{service}/a"), r#""phase":"failed_back""#);
-                self.load_until(service, &path, awaited).await?;
+                self.load_until(service, &path, &[awaited]).await?;
             }
             ("HOLD", service) => {
-                self.load_until(service, BROKEN_AT_HOME, r#""is_home_held":true"#)
-                    .await?;
+                // The hold can begin before a trial has confirmed the fault.
+                let awaited = [r#""is_home_held":true"#, r#""stable_alerted":true"#];
+                self.load_until(service, BROKEN_AT_HOME, &awaited).await?;
             }
             ("PROMOTE", service) => self.promote(service).await?,
             _ => {
@@ -260,14 +261,14 @@ impl Installation {
         .await
     }
 
-    /// Sends users to a path that one version fails, until the release has this text.
-    async fn load_until(&self, service: &str, path: &str, awaited: &str) -> Result<()> {
-        eventually(3 * SOON, awaited, async || {
+    /// Sends users to a path that one version fails, until the release has these texts.
+    async fn load_until(&self, service: &str, path: &str, awaited: &[&str]) -> Result<()> {
+        eventually(3 * SOON, &awaited.join(" and "), async || {
             // Many at once: a fail-back needs fewer failures than the breaker, and ends them.
             try_join_all((0..20).map(|it| self.users(path, it * 5..it * 5 + 5))).await?;
             let release = self.get(&format!("/v1/services/{service}")).await?;
             let release = release.text().await?;
-            ensure!(release.contains(awaited), "{release}");
+            ensure!(awaited.iter().all(|it| release.contains(it)), "{release}");
             Ok(())
         })
         .await

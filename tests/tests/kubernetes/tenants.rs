@@ -72,6 +72,8 @@ async fn bad_specs_say_why(shop: &Shop) -> Result<()> {
     shop.shows("shop/sibling", "Stable Stable").await?;
     api.delete(Kind::RELEASE, "shop", "sibling").await?;
     shop.shows(CHECKOUT, "Stable Stable").await?;
+    shop.apply("").await?;
+    shop.shows(CHECKOUT, "Stable Stable").await?;
     // If the CRD lacked this field, the API server would prune it, and the rollout would start.
     shop.apply(&format!(
         "{CANARY}, deployments: {{ stable: a, candidate: b }}"

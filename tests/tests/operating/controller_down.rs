@@ -13,7 +13,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::UnixListener;
 use tokio::time::{Instant, sleep};
 
-/// The default is v2, which gets no request without an active policy.
+/// Each test starts with v1, which is then the fallback. So v2 gets no request without an active policy.
 fn policy(default: &str) -> String {
     format!(
         r#"apiVersion: ombre/v1
@@ -51,7 +51,8 @@ async fn more_load(stack: &Stack, count: u64) -> Result<()> {
 
 #[tokio::test]
 async fn envoy_works_without_controller_and_reconnects() -> Result<()> {
-    Stack::with(&policy("v2"), async |stack| {
+    Stack::with(&policy("v1"), async |stack| {
+        stack.change_policy(&policy("v2")).await?;
         let load = Load::start(stack.envoy.address(), 4, Duration::from_millis(5), shots())?;
         more_load(stack, 100).await?;
         stack.controller.kill()?;
@@ -98,7 +99,8 @@ async fn break_off(listener: UnixListener, count: &AtomicUsize) -> Result<()> {
 
 #[tokio::test]
 async fn interrupted_response_is_requested_again() -> Result<()> {
-    Stack::with(&policy("v2"), async |stack| {
+    Stack::with(&policy("v1"), async |stack| {
+        stack.change_policy(&policy("v2")).await?;
         stack.controller.kill()?;
         let socket = stack.controller.local_socket();
         // The killed controller has left it.
@@ -126,7 +128,8 @@ async fn interrupted_response_is_requested_again() -> Result<()> {
 
 #[tokio::test]
 async fn starting_envoy_never_answers_with_error() -> Result<()> {
-    Stack::with(&policy("v2"), async |stack| {
+    Stack::with(&policy("v1"), async |stack| {
+        stack.change_policy(&policy("v2")).await?;
         for round in 0..3 {
             stack.envoy.kill()?;
             stack.envoy.restart()?;
@@ -141,9 +144,10 @@ async fn starting_envoy_never_answers_with_error() -> Result<()> {
 
 #[tokio::test]
 async fn envoy_without_controller_uses_default_cluster() -> Result<()> {
-    let closed = Setup::new(&policy("v2")).environment("DISABLE_ROUTES", "/admin");
+    let closed = Setup::new(&policy("v1")).environment("DISABLE_ROUTES", "/admin");
     closed
         .run(async |stack| {
+            stack.change_policy(&policy("v2")).await?;
             stack.controller.kill()?;
             stack.controller.forget_last_known()?;
             stack.envoy.restart()?;

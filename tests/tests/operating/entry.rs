@@ -167,18 +167,25 @@ async fn disabled_routes_hold_without_normalization() -> Result<()> {
 }
 
 #[tokio::test]
-async fn path_rewrites_are_refused() -> Result<()> {
+async fn rewrites_and_timeouts_are_refused() -> Result<()> {
     setup(&all_on_v2())
+        .unbound()
         .run(async |stack| {
-            stack.save_policy(
-                &all_on_v2().replace("demo_v2 }", "demo_v2, rewrite: \"/new{path}\" }"),
-            )?;
-            prints(
-                stack,
-                &["status"],
-                "versions[1].rewrite: the Envoy envoy-1 routes by match",
-            )
-            .await?;
+            for (piece, key, expected) in [
+                (
+                    "cluster: demo_v2",
+                    "rewrite: \"/new{path}\"",
+                    "versions[1].rewrite: the Envoy envoy-1 routes by match",
+                ),
+                (
+                    "name: pages",
+                    "timeout: 2m",
+                    "routes[0].timeout: the Envoy envoy-1 does not get its routes from ombre",
+                ),
+            ] {
+                stack.save_policy(&all_on_v2().replace(piece, &format!("{piece}, {key}")))?;
+                prints(stack, &["status"], expected).await?;
+            }
             let echo = stack.ask(&page()).await?.echo()?;
             ensure!(echo.version == "v2" && echo.path == "/shop/a", "{echo:?}");
             Ok(())

@@ -83,7 +83,7 @@ async fn excluded_latencies_are_named() -> Result<()> {
             eventually(LONG, "the missing statistic is named", async || {
                 let now = sources(stack).await?;
                 let error = text(&now, "/sources/0/error");
-                ensure!(error.contains("demo_v1.upstream_rq_time"), "{now:#}");
+                ensure!(error.contains(".upstream_rq_time` is missing"), "{now:#}");
                 Ok(())
             })
             .await

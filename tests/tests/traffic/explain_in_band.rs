@@ -70,7 +70,10 @@ async fn traced_request_gets_its_explanation(feed: Feed) -> Result<()> {
                 "{explained}"
             );
             let echo = answer.echo()?;
-            for (name, value) in &explained.headers {
+            // Only a listener over xDS needs these.
+            let for_listener = ["x-ombre-cluster", "x-ombre-vary"];
+            let is_sent = |name: &str| feed != Feed::File || !for_listener.contains(&name);
+            for (name, value) in explained.headers.iter().filter(|it| is_sent(&it.0)) {
                 ensure!(
                     echo.header(name) == value.as_deref(),
                     "the upstream has another `{name}`: {echo:?}"

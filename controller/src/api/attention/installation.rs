@@ -52,7 +52,8 @@ pub(super) fn all(app: &App, active: Option<&ActivePolicy>) -> Vec<Attention> {
         let text = format!("{problem} (until then it sends these requests to the original route)");
         found.push(Attention::new(&problem.file, text));
     }
-    for problem in app.envoys.hidden_members(policy) {
+    let ignored = app.envoys.ignored_timeouts(policy).into_iter();
+    for problem in ignored.chain(app.envoys.hidden_members(policy)) {
         let text = format!("{problem} (until then it ignores that key)");
         found.push(Attention::new(&problem.file, text));
     }

@@ -42,7 +42,7 @@ fn tell(from: &Envoys, leader: &Envoys) {
 }
 
 #[test]
-fn leader_learns_of_crashed_workers_unless_the_report_is_of_an_earlier_release() {
+fn leader_learns_of_crashed_workers_also_from_the_last_release() {
     let (other, leader) = (Envoys::default(), Envoys::default());
     let mut headers = headers("1", "1/1");
     headers.insert("x-ombre-crashed", "2 shop_v1".parse().unwrap());
@@ -50,9 +50,11 @@ fn leader_learns_of_crashed_workers_unless_the_report_is_of_an_earlier_release()
     tell(&other, &leader);
     assert_eq!(leader.list()[0].entry.crashed_workers, 2);
 
-    let earlier: Vec<ReportedEnvoy> = postcard::from_bytes(&other.report().body).unwrap();
+    let leader = Envoys::default();
+    let earlier: (Vec<ReportedEnvoy>, Vec<ReportedEntry>) =
+        postcard::from_bytes(&other.report().body).unwrap();
     assert!(leader.hear("b", &postcard::to_vec(&earlier).unwrap(), Instant::now()));
-    assert_eq!(leader.list()[0].entry, EntryReport::default());
+    assert_eq!(leader.list()[0].entry.crashed_workers, 2);
 }
 
 #[test]

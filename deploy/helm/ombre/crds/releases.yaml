@@ -540,17 +540,9 @@ spec:
                     type: object
                 type: object
               deployments:
-                description: Starts a release whenever the pod template of the candidate changes.
-                properties:
-                  candidate:
-                    description: The Deployment behind the rollout's `candidate`.
-                    type: string
-                  stable:
-                    description: The Deployment behind the `default` version.
-                    type: string
-                required:
-                - stable
-                - candidate
+                additionalProperties:
+                  type: string
+                description: "No longer supported: a Release that has it is refused. Use `workload`."
                 type: object
               deprecated:
                 additionalProperties:

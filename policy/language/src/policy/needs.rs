@@ -122,4 +122,17 @@ impl Policy {
         }
         found
     }
+
+    /// One problem for each route's `timeout`, which this Envoy cannot apply because its routes are its own.
+    #[must_use]
+    pub fn timeouts_ignored_by(&self, envoy: &str) -> Vec<Problem> {
+        let message = format!(
+            "the Envoy {envoy} does not get its routes from ombre: set `timeout` on Envoy's route instead"
+        );
+        let routes = self.services.iter().flat_map(|service| &service.routes);
+        let places = routes.filter(|it| it.timeout.is_some()).map(|it| &it.place);
+        places
+            .map(|it| Problem::of_field(&it.file, format!("{}.timeout", it.path), &message))
+            .collect()
+    }
 }

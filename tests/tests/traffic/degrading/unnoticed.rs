@@ -8,6 +8,7 @@ use axum::http::request::Parts;
 use axum::http::{Response, StatusCode};
 use axum::response::IntoResponse;
 use axum::routing::post;
+use ombre_tests::http;
 use tokio::net::UnixListener;
 use tokio::task::JoinSet;
 
@@ -113,8 +114,7 @@ async fn envoy_whose_reports_do_not_arrive_is_shown_as_not_counted() -> Result<(
 
 /// Serves at `path` a proxy for the controller's socket that lacks the route of the reports.
 fn without_reports(controller: &Path, path: &Path) -> Result<JoinSet<std::io::Result<()>>> {
-    #[expect(clippy::disallowed_methods, reason = "its server redirects nothing")]
-    let client = reqwest::Client::builder().unix_socket(controller).build()?;
+    let client = http::local_client(controller)?;
     let forward = async move |head: Parts, body: Bytes| {
         let request = client.request(head.method, format!("http://controller{}", head.uri));
         match request.headers(head.headers).body(body).send().await {

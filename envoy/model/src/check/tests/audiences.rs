@@ -1,5 +1,8 @@
 use super::*;
 
+/// The filters of the listener, and not those of the controller's cluster.
+const FILTERS: &str = "\n                http_filters:";
+
 #[test]
 fn address_must_not_come_from_the_client() {
     let known = policy(&[Service {
@@ -34,8 +37,8 @@ fn address_must_not_come_from_the_client() {
     ] {
         let changed = edited(
             SPECIFIER,
-            "http_filters:",
-            &format!("{setting}\n{:16}http_filters:", ""),
+            FILTERS,
+            &format!("\n{:16}{setting}{FILTERS}", ""),
         );
         has(&check(&changed, &known).faults, expected);
         has(&check(&changed, &policy(&[shop()])).faults, "");
@@ -44,7 +47,7 @@ fn address_must_not_come_from_the_client() {
 
 #[test]
 fn claims_must_be_stored_under_their_name() {
-    let [filters, router] = ["http_filters:", "- name: envoy.filters.http.router"];
+    let [filters, router] = [FILTERS, "- name: envoy.filters.http.router"];
     let jwt = "- { typed_config: { providers: { idp: { payload_in_metadata: idp.token } } } }";
     let (before, behind) = (
         format!("{filters}\n{:18}{jwt}", ""),
