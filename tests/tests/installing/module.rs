@@ -15,13 +15,14 @@ use ombre_tests::stack::{Setup, Stack};
 use ombre_tests::{binaries, module, with_every_feed};
 use serde_json::{Value, json};
 
-/// Without its policy the filter would send everything to v1, Envoy's default.
+/// Without its policy the filter would send everything to v1, the fallback.
 const POLICY: &str = r#"apiVersion: ombre/v1
 services:
   - name: shop
     routes: [{ name: pages, path: "/shop/{*rest}" }]
     versions: [{ name: v1, cluster: demo_v1 }, { name: v2, cluster: demo_v2 }]
-    default: v2
+    default: v1
+    rollout: { candidate: v2, weight: 100 }
 "#;
 
 fn setup(feed: Feed) -> Setup {

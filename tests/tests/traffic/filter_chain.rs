@@ -148,7 +148,7 @@ async fn limits_count_by_route_and_version() -> Result<()> {
         for path in ["/shop/%2e%2e;/api/v2/a", "/shop/..%2fapi/v2/a"] {
             let hidden = known(path).header("x-api-version", "2.0");
             let answer = stack.ask(&hidden).await?;
-            check_error(path, &answer, 400)?;
+            ensure!(answer.status == 400, "{path}: {}", answer.seen());
         }
         for (name, ask) in [
             ("another version", known("/api/v1/a")),

@@ -110,6 +110,11 @@ fn user(path: &str, number: u64) -> Ask {
 async fn every_ending_is_counted_as_what_it_is(feed: Feed) -> Result<()> {
     // The client leaves before Envoy's timeout, or waits for it.
     let (leaves, waits) = (Duration::from_secs(1), SOON);
+    // Over xDS, the timeout ends when the response begins.
+    let stalled = match feed {
+        Feed::File => Ending::TimedOut,
+        Feed::Sotw | Feed::Delta => Ending::Abandoned,
+    };
     let cases = [
         ("page", Conduct::Status(200), waits, Ending::Ok),
         ("missing", Conduct::Status(404), waits, Ending::NotFound),
@@ -118,7 +123,7 @@ async fn every_ending_is_counted_as_what_it_is(feed: Feed) -> Result<()> {
         ("reset", Conduct::Reset, waits, Ending::Broken),
         ("cut-off", Conduct::CutOff, waits, Ending::Broken),
         ("hang", Conduct::Hang, waits, Ending::TimedOut),
-        ("stall", Conduct::Stall, waits, Ending::TimedOut),
+        ("stall", Conduct::Stall, waits, stalled),
         ("hang-left", Conduct::Hang, leaves, Ending::Abandoned),
         ("stall-left", Conduct::Stall, leaves, Ending::Abandoned),
         ("stream-left", Conduct::OpenStream, leaves, Ending::Ok),
