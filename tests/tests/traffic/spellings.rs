@@ -87,7 +87,12 @@ mod long {
             server.ready("/open/secret").await?;
         }
         let port = |server: &FileServer| format!("port_value: {} ", server.address().port());
+        let manager = "stat_prefix: traffic";
         Setup::new(POLICY)
+            .edit(
+                manager,
+                &format!("{manager}\n{:16}normalize_path: true", ""),
+            )
             .edit("port_value: 9001 ", &port(&tomcat))
             .edit("port_value: 9002 ", &port(&nginx))
             .environment("DISABLE_ROUTES", "/admin")

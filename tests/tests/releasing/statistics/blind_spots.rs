@@ -166,7 +166,8 @@ mod long {
     async fn router_without_statistics_is_named() -> Result<()> {
         let option = "dynamic_stats: false";
         let router = format!("v3.Router\n                      {option}");
-        option_is_named(ramp().edit("v3.Router", &router), option).await
+        // Beside a bound service, the harness's own has a cluster that is counted without the router.
+        option_is_named(ramp().unbound().edit("v3.Router", &router), option).await
     }
 
     #[tokio::test(flavor = "multi_thread")]
