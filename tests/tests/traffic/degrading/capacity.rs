@@ -133,7 +133,7 @@ mod long {
         limit(&story.service.stable, &workers(9)).await?;
         limit(&story.service.canary, &workers(1)).await?;
         let printed = loses_nothing(story, "wait named --for stable --timeout 2m").await?;
-        ensure!(printed.contains("is stable at 10%"), printed);
+        ensure!(printed.contains("is held at 10%"), printed);
         Ok(())
     }
 
