@@ -449,10 +449,10 @@ impl Config {
             (port(9001), port(stable.port())),
             (port(9002), port(canary.port())),
         ];
+        let has_wasm =
+            template.contains("- name: ombre\n") && template.contains("target/ombre.wasm");
         let mut text = match module::default_filter() {
-            FilterKind::Module if template.contains("target/ombre.wasm") => {
-                module::in_place_of_wasm(template)?
-            }
+            FilterKind::Module if has_wasm => module::in_place_of_wasm(template)?,
             _ => template.replace("target/ombre.wasm", &wasm),
         };
         for (number, (example, _)) in marks.iter().enumerate() {

@@ -84,10 +84,9 @@ macro_rules! replays {
     };
 }
 
-// The oldest release and the two newest.
+// The oldest release and the newest.
 replays! {
     of_2df4c3a: "2df4c3a",
-    of_5aaa92b: "5aaa92b" + init + migrated + postgres + failovers,
     latest: "1063fe3" + scenario + init + migrated + postgres + failovers,
 }
 
@@ -102,6 +101,7 @@ mod long {
         of_05c0a47: "05c0a47" + init + migrated + postgres,
         of_e95df50: "e95df50" + init + migrated + postgres + failovers,
         of_97e012e: "97e012e" + init + migrated + postgres + failovers,
+        of_5aaa92b: "5aaa92b" + init + migrated + postgres + failovers,
     }
 }
 
