@@ -76,7 +76,6 @@ async fn candidate_whose_grpc_calls_fail_fails_back() -> Result<()> {
 async fn excluded_latencies_are_named() -> Result<()> {
     let excluded = "stats_config:\n  stats_matcher: { exclusion_list: { patterns: [{ suffix: upstream_rq_time }] } }\n";
     let setup = Setup::new(&policy(""))
-        .unbound()
         .statistics()
         .edit_output("stats_config:\n", excluded);
     setup
@@ -84,7 +83,7 @@ async fn excluded_latencies_are_named() -> Result<()> {
             eventually(LONG, "the missing statistic is named", async || {
                 let now = sources(stack).await?;
                 let error = text(&now, "/sources/0/error");
-                ensure!(error.contains("demo_v1.upstream_rq_time"), "{now:#}");
+                ensure!(error.contains(".upstream_rq_time` is missing"), "{now:#}");
                 Ok(())
             })
             .await
