@@ -76,14 +76,17 @@ async fn candidate_whose_grpc_calls_fail_fails_back() -> Result<()> {
 async fn excluded_latencies_are_named() -> Result<()> {
     let excluded = "stats_config:\n  stats_matcher: { exclusion_list: { patterns: [{ suffix: upstream_rq_time }] } }\n";
     let setup = Setup::new(&policy(""))
+        .unbound()
         .statistics()
         .edit_output("stats_config:\n", excluded);
     setup
         .run(async |stack| {
             eventually(LONG, "the missing statistic is named", async || {
+                // Envoy creates the histogram with a cluster's first response.
+                stack.ask(&Ask::get("/shop/a")).await?;
                 let now = sources(stack).await?;
                 let error = text(&now, "/sources/0/error");
-                ensure!(error.contains(".upstream_rq_time` is missing"), "{now:#}");
+                ensure!(error.contains("demo_v1.upstream_rq_time"), "{now:#}");
                 Ok(())
             })
             .await

@@ -147,7 +147,8 @@ fn snapshot(text: &str) -> Result<Snapshot> {
     let policy: Policy = load_text(text)?.policy;
     let extension = Extension {
         wasm: binaries::wasm()?.display().to_string(),
-        configuration: Vec::new(),
+        // The filter needs a valid one, and these tests have no documents.
+        configuration: br#"{"cluster": "dns", "secret": "0123456789abcdef"}"#.to_vec(),
         revisions: Revisions::default(),
     };
     let node = core::Node {
