@@ -12,19 +12,19 @@ mod application;
 mod cases;
 mod clients;
 mod envoy;
-#[expect(dead_code, reason = "the other simulations use the rest")]
-#[path = "../../../../policy/release/tests/fingerprint.rs"]
-mod fingerprint;
 mod generator;
 mod guarantees;
 mod host;
 mod operator;
+mod outcome;
+mod peers;
 mod pipeline;
 mod policy;
 mod queues;
 mod random;
 mod replay;
 mod scenario;
+mod statistics;
 mod sweep;
 mod trace;
 mod upstreams;

@@ -1,6 +1,7 @@
 //! One Envoy: the real filter, and a model of the router. Times are milliseconds.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use ombre_filter::config::Token;
 use ombre_filter::entry::{Form, PendingResponses};
@@ -10,11 +11,14 @@ use ombre_filter::outcomes::{Prober, Recorder, Reporter, Uplink};
 use ombre_filter::stream::{RequestBuffers, decide_recorded};
 use ombre_plan::active::PlanSnapshot;
 use ombre_plan::protection::RescuePair;
+use parking_lot::Mutex;
 
 use super::application::{Response, ResponseEnd};
 use super::clients::{Client, Request};
 use super::host::{Breakers, Host, Thread};
+use super::peers;
 use super::scenario::{Service, Slot};
+use super::statistics::{End, Statistics};
 use super::trace::Exchange;
 use super::upstreams::{Reply, Upstreams};
 
@@ -36,6 +40,8 @@ pub(super) struct Envoy {
     /// By their end and their ID.
     streams: BTreeMap<(u64, u64), Stream>,
     last_id: u64,
+    /// Only the clusters that it has are counted.
+    pub(super) statistics: Arc<Mutex<Statistics>>,
 }
 
 struct Worker {
@@ -48,6 +54,7 @@ pub(super) struct Stream {
     pub(super) service: String,
     pub(super) client: Client,
     pub(super) host: Host,
+    end: End,
 }
 
 /// How the router's attempt ends.
@@ -73,7 +80,7 @@ impl Envoy {
             uplink: Uplink {
                 cluster: "controller".to_owned(),
                 token: None,
-                node: format!("edge-{number}"),
+                node: peers::node(number),
                 instance: 1,
             },
             metrics: FilterMetrics::define(&host),
@@ -82,6 +89,7 @@ impl Envoy {
             prober: Prober::default(),
             streams: BTreeMap::new(),
             last_id: 0,
+            statistics: Arc::default(),
         }
     }
 
@@ -145,7 +153,24 @@ impl Envoy {
             .unwrap_or_else(|| Response::page(attempt.status));
         let has_head = status.is_some() || response.end == ResponseEnd::Hang;
         host.response = has_head.then(|| response.clone());
+        if let Some(cluster) = self
+            .statistics
+            .lock()
+            .clusters
+            .get_mut(&*host.cluster.borrow())
+        {
+            cluster.begin();
+        }
         let stream = Stream {
+            end: match host.flags {
+                CLIENT_GONE => End::ClientGone,
+                TIMED_OUT => End::TimedOut,
+                UNREACHABLE => End::Unreachable,
+                _ => End::Response {
+                    status: attempt.status,
+                    after_ms: attempt.after,
+                },
+            },
             service: service.name.clone(),
             client: request.client,
             host,
@@ -184,6 +209,14 @@ impl Envoy {
         }
         worker.recorder.on_end(host, id);
         worker.responses.on_end(id);
+        if let Some(cluster) = self
+            .statistics
+            .lock()
+            .clusters
+            .get_mut(&*host.cluster.borrow())
+        {
+            cluster.end(stream.end);
+        }
         Some(stream)
     }
 
@@ -226,8 +259,10 @@ impl Envoy {
             self.reporter.open().merge(&counted);
         }
         self.reporter.set_monitoring(plan.is_monitoring());
-        self.reporter
-            .on_tick(&host, &self.uplink, plan.report_period().unwrap());
+        if let Some(period) = plan.report_period() {
+            self.reporter.on_tick(&host, &self.uplink, period);
+        }
+        self.statistics.lock().uptime = now / 1000;
         for (token, _, report) in host.calls.take() {
             let status = if deliver(&report) { b"204" } else { b"503" };
             self.reporter.on_response(&host, token, status);

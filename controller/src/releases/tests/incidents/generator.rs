@@ -8,7 +8,7 @@ mod production;
 use super::random::Random;
 use super::scenario::{
     Abort, Absence, ApiTraffic, Comeback, FIRST_BUILD, Fault, Job, JobKind, Onset, Scenario,
-    Service, Slot, Symptom, Target, Traffic,
+    Service, Setup, Slot, Symptom, Target, Traffic,
 };
 
 const FIRST_JOB: u64 = 10;
@@ -46,6 +46,16 @@ pub(super) fn draw(seed: u64) -> Scenario {
     }
     if seed % 24 == 20 || std::env::var_os("OMBRE_CAPS").is_some() {
         add_cap(&mut scenario, &mut Random::new(seed, "cap"));
+    }
+    scenario.setup = match seed % 24 {
+        15 => Setup::NoDeadline,
+        17 => Setup::Statistics,
+        19 => Setup::SyncLog,
+        _ => Setup::Init,
+    };
+    if scenario.setup == Setup::SyncLog {
+        // A sync log excludes both.
+        (scenario.is_group, scenario.without_failover) = (false, true);
     }
     scenario
 }

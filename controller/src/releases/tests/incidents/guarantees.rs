@@ -2,9 +2,12 @@
 
 use std::collections::BTreeSet;
 
+use serde::{Deserialize, Serialize};
+
 use super::pipeline::KILLED;
 use super::scenario::{
-    Abort, FIRST_BUILD, Fault, Job, JobKind, Machine, Scenario, Service, Slot, Symptom, Target,
+    Abort, FIRST_BUILD, Fault, Job, JobKind, Machine, Scenario, Service, Setup, Slot, Symptom,
+    Target,
 };
 use super::trace::{Exchange, JobTrace, Second, ServiceTrace, Trace};
 use super::upstreams::Condition;
@@ -15,7 +18,7 @@ const SERVING: f64 = 0.2;
 /// The seconds' worth of requests that a failover may cost the stable version's users.
 const FAILOVER_BUDGET: f64 = 10.0;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum Guarantee {
     WayBackIsKept,
     NobodyIsStranded,
@@ -94,6 +97,8 @@ impl Check<'_> {
             }
             Guarantee::JobsBehave => worst(self.jobs().map(|(job, run)| self.behaviour(job, run))),
             Guarantee::CapIsKept => self.cap(),
+            // The others are given only for the policy of `ombre init --canary`.
+            _ if self.scenario.setup != Setup::Init => Verdict::Untested,
             // A small canary is no place to move users to.
             Guarantee::NobodyIsStranded | Guarantee::WrongMoveIsCheap
                 if self.scenario.cap.is_some() =>
@@ -265,7 +270,8 @@ impl Check<'_> {
     fn exit_code(&self, job: &Job, run: &JobTrace) -> Verdict {
         let Some((at, code)) = run.exit else {
             // It waits for the other member's undo until its timeout, which is later than any scenario's end.
-            if job.kind == JobKind::Undo && self.scenario.is_group {
+            let waits_for_peer = job.kind == JobKind::Undo && self.scenario.is_group;
+            if waits_for_peer || self.scenario.setup == Setup::NoDeadline {
                 return Verdict::Untested;
             }
             return self.broken(job.start, format!("the job of {} never ends", job.build));

@@ -1,6 +1,6 @@
 //! The filter's host traits, for one stream or one tick of the simulated Envoy.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -34,6 +34,8 @@ pub(super) struct Host {
     pub(super) cluster: RefCell<String>,
     /// What has reached the client.
     pub(super) response: Option<Response>,
+    /// The status with which the filter has answered by itself.
+    pub(super) refusal: Cell<Option<u16>>,
     pub(super) flags: u64,
     pub(super) attempts: u64,
     pub(super) set_cookies: RefCell<Vec<String>>,
@@ -142,7 +144,7 @@ impl HttpStream for Host {
     }
 
     fn reply(&self, status: u32, _: Vec<(&str, &str)>, _: &[u8]) {
-        panic!("the filter has refused a request with {status}");
+        self.refusal.set(status.try_into().ok());
     }
 }
 

@@ -1,18 +1,24 @@
 //! The policy of a scenario.
 
+use std::net::SocketAddr;
+
 use ombre_tests::standing::merge;
 use serde_json::{Value, json};
 
-use super::scenario::{MEMBER, Scenario, Service};
+use super::scenario::{MEMBER, Scenario, Service, Setup};
 
 impl Scenario {
-    /// What `ombre init --canary` writes, with a second API version that fails over.
-    pub(super) fn policy(&self) -> String {
-        let services = self.services.iter().map(|it| self.service_policy(it));
+    /// What `ombre init --canary` writes, with a second API version that fails over. `peers` is the address of
+    /// the [`Peers`](super::peers::Peers).
+    pub(super) fn policy(&self, peers: SocketAddr) -> String {
+        let services = self
+            .services
+            .iter()
+            .map(|it| self.service_policy(it, peers));
         json!({ "apiVersion": "ombre/v1", "services": Vec::from_iter(services) }).to_string()
     }
 
-    fn service_policy(&self, Service { name, fields, .. }: &Service) -> Value {
+    fn service_policy(&self, Service { name, fields, .. }: &Service, peers: SocketAddr) -> Value {
         let mut service = json!({
             "name": name,
             "versions": [
@@ -40,7 +46,9 @@ impl Scenario {
             service["rollout"]["group"] = json!("store");
             service["degrade"] = json!({});
         }
+        merge(&mut service, self.setup.fields(peers));
         for fields in fields {
+            let fields = &fields.replace("PEERS", &peers.to_string());
             merge(&mut service, serde_saphyr::from_str(fields).unwrap());
         }
         service
@@ -66,5 +74,26 @@ impl Scenario {
             slot["api"] = json!("v1");
         }
         versions.push(v2);
+    }
+}
+
+impl Setup {
+    fn fields(self, peers: SocketAddr) -> Value {
+        let apply = format!("http://{peers}/apply");
+        match self {
+            Self::Init => json!({}),
+            Self::NoDeadline => json!({
+                "rollout": { "within": null, "on_no_traffic": null, "steps": [10, 50, 100], "hold": "1m" },
+            }),
+            Self::Statistics => json!({
+                "degrade": { "evidence": { "source": "statistics" }, "json": null, "rescue": null },
+                "local_breaker": null,
+            }),
+            Self::SyncLog => json!({
+                "rollout": { "pin_pages": null },
+                "degrade": { "sync_log": { "apply_urls": { "home": apply, "canary": apply } }, "rescue": null },
+                "local_breaker": null,
+            }),
+        }
     }
 }

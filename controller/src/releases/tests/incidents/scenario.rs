@@ -16,6 +16,7 @@ pub(super) struct Scenario {
     /// Decides the arrivals of requests.
     pub(super) seed: u64,
     pub(super) services: Vec<Service>,
+    pub(super) setup: Setup,
     /// Whether they form a release group.
     pub(super) is_group: bool,
     pub(super) absence: Option<Absence>,
@@ -30,6 +31,19 @@ pub(super) struct Scenario {
     pub(super) cap: Option<u8>,
     /// The seconds at which the trace keeps the status of all releases.
     pub(super) snapshots: Vec<u64>,
+}
+
+/// How the policy of every service differs from the one that `ombre init --canary` writes.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) enum Setup {
+    #[default]
+    Init,
+    /// Three steps, each of which waits for its evidence.
+    NoDeadline,
+    /// The evidence comes from the Envoys' admin addresses.
+    Statistics,
+    /// Each slot has its own store, and writes reach the other one through the controller.
+    SyncLog,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -456,6 +470,14 @@ impl Slot {
         }
     }
 
+    pub(super) const fn name(self) -> &'static str {
+        match self {
+            Self::Home => "home",
+            Self::Canary => "canary",
+            Self::V2 => "v2",
+        }
+    }
+
     pub(super) const fn other(self) -> Self {
         match self {
             Self::Home => Self::Canary,
@@ -478,8 +500,8 @@ impl fmt::Display for Scenario {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(
             f,
-            "  group: {}, cap: {:?}, {:?}, {:?}",
-            self.is_group, self.cap, self.absence, self.fleet
+            "  {:?}, group: {}, cap: {:?}, {:?}, {:?}",
+            self.setup, self.is_group, self.cap, self.absence, self.fleet
         )?;
         for service in &self.services {
             writeln!(f, "  {}: {:?}", service.name, service.traffic)?;

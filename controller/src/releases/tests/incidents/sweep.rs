@@ -4,8 +4,10 @@ use std::collections::BTreeMap;
 use std::thread;
 
 use parking_lot::Mutex;
+use serde_json::json;
 
 use super::guarantees::{self, Guarantee, Verdict};
+use super::outcome::Outcome;
 use super::scenario::Scenario;
 use super::trace::Trace;
 use super::{generator, world};
@@ -65,7 +67,9 @@ fn play(seed: u64, is_shown: bool, sweep: &Mutex<Sweep>) -> bool {
     let comparison = compare_with_no_failover(&scenario, &trace);
     let mut sweep = sweep.lock();
     let mut has_failed = false;
-    for (guarantee, verdict) in guarantees::check(&scenario, &trace) {
+    let verdicts = guarantees::check(&scenario, &trace);
+    println!("{}", json!(Outcome::new(&scenario, &trace, &verdicts)));
+    for (guarantee, verdict) in verdicts {
         if let Verdict::Broken(how) = &verdict {
             println!("seed {seed} breaks {guarantee:?}: {how}");
             has_failed = true;

@@ -135,6 +135,17 @@ impl Second {
 }
 
 impl Exchange {
+    /// A request that the filter has answered by itself. It counts for home, where its route leads.
+    pub(super) const fn refused(request: Request, status: u16) -> Self {
+        Self {
+            request,
+            slot: Slot::Home,
+            status: Some(status),
+            latency_ms: 0,
+            is_overloaded: false,
+        }
+    }
+
     pub(super) fn is_lost(&self) -> bool {
         self.status != Some(200) && !self.request.is_cancelled()
     }

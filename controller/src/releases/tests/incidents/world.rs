@@ -15,13 +15,13 @@ use ombre_release::duration::{Millis, Moment};
 use super::application::Response;
 use super::clients::{Client, Clients, Request};
 use super::envoy::Envoy;
-use super::fingerprint::Fingerprint;
 use super::host::{EPOCH, Host};
 use super::operator;
+use super::peers::Peers;
 use super::pipeline::Pipeline;
 use super::random::Random;
-use super::scenario::{Comeback, Scenario, Service, Slot};
-use super::trace::{Second, ServiceTrace, Trace};
+use super::scenario::{Comeback, Scenario, Service, Setup, Slot};
+use super::trace::{Exchange, Second, ServiceTrace, Trace};
 use super::upstreams::Upstreams;
 use crate::evidence::collector::Collector;
 use crate::evidence::outcomes::OutcomeInbox;
@@ -29,7 +29,7 @@ use crate::http_clients;
 use crate::releases::ReleaseSnapshot;
 use crate::releases::health::Detail;
 use crate::releases::tests::{Fixture, said, start};
-use crate::store::{HistoryQuery, Store};
+use crate::store::{Change, HistoryQuery, Store};
 use crate::testing::policies::publish;
 
 pub(super) const STEP_MS: u64 = 100;
@@ -55,7 +55,7 @@ struct World<'s> {
     sites: Vec<Site<'s>>,
     now: u64,
     next_tick: u64,
-    fingerprint: Option<Fingerprint>,
+    peers: Peers,
 }
 
 /// The models of one service.
@@ -66,6 +66,8 @@ struct Site<'s> {
     pipelines: Vec<Pipeline>,
     home_share: f64,
     seconds: Vec<Second>,
+    /// The writes that wait for the sync log.
+    changes: Vec<Change>,
 }
 
 #[tokio::main(flavor = "current_thread")]
@@ -95,7 +97,30 @@ pub(super) fn without_failover<'t>(scenario: &Scenario, trace: &'t Trace) -> &'t
 
 impl<'s> World<'s> {
     async fn new(scenario: &'s Scenario) -> Self {
-        let (controller, inbox) = (Fixture::with(&scenario.policy()).await, Arc::default());
+        let envoys =
+            (0..scenario.fleet.envoys).map(|number| Envoy::new(number, scenario.fleet.workers));
+        let envoys = Vec::from_iter(envoys);
+        if scenario.setup == Setup::Statistics {
+            let names = scenario.services.iter().map(|it| &it.name);
+            for cluster in
+                names.flat_map(|it| ["", "_canary", "_v2"].map(|slot| format!("{it}{slot}")))
+            {
+                for envoy in &envoys {
+                    envoy
+                        .statistics
+                        .lock()
+                        .clusters
+                        .entry(cluster.clone())
+                        .or_default();
+                }
+            }
+        }
+        let peers =
+            Peers::start(envoys.iter().map(|it| Arc::clone(&it.statistics)).collect()).await;
+        let (controller, inbox) = (
+            Fixture::with(&scenario.policy(peers.address)).await,
+            Arc::default(),
+        );
         let sites = scenario.services.iter().map(|service| Site {
             service,
             clients: Clients::new(service, scenario.seed),
@@ -108,16 +133,15 @@ impl<'s> World<'s> {
             ),
             home_share: 1.0,
             seconds: Vec::new(),
+            changes: Vec::new(),
         });
         Self {
             scenario,
-            collector: connect(&controller, &inbox),
+            collector: connect(scenario, &peers, &controller, &inbox),
             controller,
             inbox,
             backups: tempfile::tempdir().unwrap(),
-            envoys: (0..scenario.fleet.envoys)
-                .map(|number| Envoy::new(number, scenario.fleet.workers))
-                .collect(),
+            envoys,
             balancer: Random::new(scenario.seed, "balancer"),
             plan: ActivePlan::default(),
             slot_note: String::new(),
@@ -126,7 +150,7 @@ impl<'s> World<'s> {
             sites: sites.collect(),
             now: 0,
             next_tick: 0,
-            fingerprint: Fingerprint::new(&format!("incident-{}", scenario.seed)),
+            peers,
         }
     }
 
@@ -147,7 +171,10 @@ impl<'s> World<'s> {
                 (controller.engine, controller.handle) =
                     start(dir.path(), controller.machine.start());
                 controller.dir = dir;
-                publish(&controller.engine.publisher, &self.scenario.policy());
+                publish(
+                    &controller.engine.publisher,
+                    &self.scenario.policy(self.peers.address),
+                );
                 controller.tick().await;
             }
         }
@@ -155,7 +182,7 @@ impl<'s> World<'s> {
             .engine
             .publisher
             .hear_notes(&self.slot_note, |_| true);
-        self.collector = connect(&self.controller, &self.inbox);
+        self.collector = connect(self.scenario, &self.peers, &self.controller, &self.inbox);
         self
     }
 
@@ -179,6 +206,7 @@ impl<'s> World<'s> {
         self.end_requests();
         self.tick_envoys(is_running);
         if is_running && self.now >= self.next_tick {
+            self.post_changes();
             self.tick_controller().await;
         }
         if self.now.is_multiple_of(1000) {
@@ -248,6 +276,11 @@ impl<'s> World<'s> {
     ) -> Response {
         let service = self.sites[site].service;
         let host = self.envoys[request.envoy].route(self.plan.snapshot(), headers, request.sent_ms);
+        if let Some(status) = host.refusal.get() {
+            let second = self.sites[site].seconds.last_mut().unwrap();
+            second.exchanges.push(Exchange::refused(request, status));
+            return Response::status(status);
+        }
         let callee = service.callee.as_ref();
         let callee = callee.map(|name| self.call(name, request, &host));
         let serving = site_of(&mut self.sites, &host.cluster.borrow());
@@ -259,6 +292,9 @@ impl<'s> World<'s> {
         let (envoy, upstreams) = (&mut self.envoys[request.envoy], &mut serving.upstreams);
         let (exchange, response) = envoy.forward(host, service, seen, upstreams, callee.as_ref());
         serving.seconds.last_mut().unwrap().exchanges.push(exchange);
+        if self.scenario.setup == Setup::SyncLog {
+            serving.changes.extend(change_of(&exchange));
+        }
         if exchange.is_lost() {
             let clients = &mut self.sites[site].clients;
             clients.fail(request, self.now + exchange.latency_ms);
@@ -327,39 +363,45 @@ impl<'s> World<'s> {
             );
         }
         let request = engine.scrape_request();
-        let collected =
-            self.collector
-                .collect(&request, &engine.envoys, &engine.clock, Duration::ZERO);
+        let collected = self.collector.collect(
+            &request,
+            &engine.envoys,
+            &engine.clock,
+            Duration::from_secs(60),
+        );
         let collected = collected.await;
         self.next_tick = self.now + engine.tick(collected).await.as_millis() as u64;
+        while engine
+            .replicas
+            .values()
+            .flat_map(|it| &it.round)
+            .any(|it| it.applier.is_running())
+            || engine
+                .runtimes
+                .values()
+                .flat_map(|it| &it.drain)
+                .any(|it| it.applier.is_running())
+        {
+            tokio::time::sleep(Duration::from_millis(1)).await;
+        }
+        while let Ok(message) = engine.inbox.try_recv() {
+            engine.receive(message).await;
+        }
         engine.heartbeats.observe(engine.now());
         self.fetch_documents();
-        self.hash_tick();
     }
 
-    fn hash_tick(&mut self) {
-        let Some(fingerprint) = &mut self.fingerprint else {
-            return;
-        };
-        let engine = &self.controller.engine;
-        let active = engine.publisher.status().active.unwrap();
-        for site in &self.sites {
-            let service = &site.service.name;
-            fingerprint.add(
-                &active
-                    .compiled
-                    .policy
-                    .slots_of(service, &active.compiled.slots),
+    /// The slots post the writes that they have accepted to the sync log.
+    fn post_changes(&mut self) {
+        let now = Moment::from_unix_millis(EPOCH + self.now);
+        for site in self.sites.iter_mut().filter(|it| !it.changes.is_empty()) {
+            let (store, changes) = (
+                &self.controller.engine.store,
+                std::mem::take(&mut site.changes),
             );
-            if let Some(member) = engine.fleet.member(service) {
-                fingerprint.add_release(&member.release);
-                fingerprint.add(&(
-                    member.rule(),
-                    member.time_left(),
-                    member.open_fault(),
-                    member.stable_fault(),
-                ));
-            }
+            store
+                .write(|store| store.log_two_way(&site.service.name, &changes, now))
+                .unwrap();
         }
     }
 
@@ -442,18 +484,35 @@ impl<'s> World<'s> {
             });
         }
         trace.timeline.sort_by_key(|(second, _)| *second);
-        if let Some(mut fingerprint) = self.fingerprint {
-            fingerprint.add(&trace.timeline);
-        }
         trace
     }
 }
 
 /// The collector of a controller that has just started.
-fn connect(controller: &Fixture, inbox: &Arc<OutcomeInbox>) -> Collector {
+fn connect(
+    scenario: &Scenario,
+    peers: &Peers,
+    controller: &Fixture,
+    inbox: &Arc<OutcomeInbox>,
+) -> Collector {
     controller.sql("PRAGMA synchronous = off");
-    let collector = Collector::of_envoys(&http_clients::Clients::new(None).unwrap(), Vec::new());
+    let scraped = (0..scenario.fleet.envoys).filter(|_| scenario.setup == Setup::Statistics);
+    let admins = scraped.map(|envoy| peers.admin(envoy)).collect();
+    let collector = Collector::of_envoys(&http_clients::Clients::new(None).unwrap(), admins);
     collector.unwrap().with_outcomes(Arc::clone(inbox))
+}
+
+/// What a slot posts to the sync log for a request.
+fn change_of(exchange: &Exchange) -> Option<Change> {
+    let Exchange { request, slot, .. } = exchange;
+    let is_write = request.method() == "POST" && !exchange.is_lost() && *slot != Slot::V2;
+    is_write.then(|| Change {
+        src_ver: slot.name().to_owned(),
+        dst_ver: slot.other().name().to_owned(),
+        pk: format!("{:?}", request.client),
+        payload: request.path.into(),
+        ts: EPOCH + request.sent_ms,
+    })
 }
 
 /// The site that has this cluster.

@@ -18,6 +18,7 @@ use ombre_tests::compression::{Encoder, brotli, gzip};
 
 use super::super::application::{Application, Call, Received, Response, Visit};
 use super::super::host::EPOCH;
+use super::super::outcome::{PROMOTED, REFUSED};
 use super::super::scenario::Declaration;
 use super::*;
 use crate::terminal::exemplar;
@@ -28,9 +29,6 @@ const USERS: Traffic = Traffic {
     users: 500,
     ..Traffic::BUSY
 };
-/// The exit codes of `ombre release`.
-const PROMOTED: u8 = 0;
-const REFUSED: u8 = 2;
 
 /// The release of r2.
 fn release_of(application: Application) -> Scenario {
