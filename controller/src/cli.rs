@@ -56,9 +56,9 @@ use std::io::{self, Write};
 
 use clap::{CommandFactory, FromArgMatches, Parser};
 use ombre_release::machine::Command;
+use ombre_runtime::terminal::is_invisible;
 
 use crate::client::propagation;
-use crate::terminal::is_invisible;
 use exit::Ended;
 use output::{OutputFormat, Unread};
 
@@ -85,7 +85,7 @@ In an emergency:
 
 /// Canary releases, automatic rollbacks and A/B tests for Envoy.
 #[derive(Debug, Parser)]
-#[command(name = "ombre", version, long_version = crate::version::long(), propagate_version = true, after_help = EXAMPLES)]
+#[command(name = "ombre", version, long_version = ombre_runtime::version::long(), propagate_version = true, after_help = EXAMPLES)]
 struct Cli {
     /// The format of results (standard output) and errors (standard error).
     #[arg(long, short, value_enum, default_value_t = OutputFormat::Text, global = true)]

@@ -15,6 +15,8 @@ use ombre_api::views::{Envoys, Release, Services, Status, Whole};
 use ombre_language::policy::is_name;
 use ombre_language::problem::Problem;
 use ombre_release::evidence::EndpointTable;
+use ombre_runtime::http_clients::Clients;
+use ombre_runtime::http_clients::address::origin;
 use ombre_trust::cause;
 use parking_lot::Mutex;
 use reqwest::header::AUTHORIZATION;
@@ -24,8 +26,6 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 use tokio::runtime::{Builder, Runtime};
 
-use crate::http_clients::Clients;
-use crate::http_clients::address::origin;
 use credentials::{Credential, Renewal};
 
 /// How long a controller has to answer.

@@ -3,6 +3,6 @@
 use std::process::ExitCode;
 
 fn main() -> ExitCode {
-    ombre_controller::version::set_commit(ombre_commit::commit!());
+    ombre_runtime::version::set_commit(ombre_commit::commit!());
     ombre_controller::cli::main().into()
 }

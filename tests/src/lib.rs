@@ -45,6 +45,7 @@ pub mod standing;
 pub mod statistics;
 pub mod tagging;
 pub mod test_ca;
+pub mod tls_server;
 pub mod upstream;
 pub mod writes;
 

@@ -96,13 +96,7 @@ fn links_lead_somewhere() -> Result<()> {
 #[test]
 fn pages_that_messages_name_exist() -> Result<()> {
     let mut count = 0;
-    for folder in [
-        "controller/src",
-        "controller/kubernetes",
-        "envoy",
-        "policy/language",
-        "policy/release",
-    ] {
+    for folder in ["controller", "envoy", "policy/language", "policy/release"] {
         for file in files(folder, "rs")? {
             let source = fs::read_to_string(&file)?;
             let words = source.split([' ', '`', '"', '\n']);

@@ -92,6 +92,12 @@ pub struct AuditRecord {
     pub entry: AuditEntry,
 }
 
+/// When an override with this value ends by itself.
+pub fn override_end(value: &Value) -> Option<Moment> {
+    let until = value.get("until").and_then(Value::as_u64);
+    until.map(Moment::from_unix_millis)
+}
+
 /// One override, with who set it and why.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct OverrideEntry {

@@ -3,14 +3,14 @@
 use std::collections::BTreeMap;
 
 use anyhow::{Context, bail, ensure};
+use ombre_runtime::clock::wall;
+use ombre_store::{Owner, Store, StoredRelease};
 use serde_json::json;
 
 use super::actor::ActorArgs;
 use super::controller_client::TrustArgs;
 use super::output::OutputFormat;
 use super::server_args::ServerArgs;
-use crate::clock::wall;
-use crate::store::{Owner, Store, StoredRelease};
 
 /// `ombre accept-store`.
 #[derive(Clone, Debug, clap::Args)]

@@ -7,11 +7,13 @@ use std::io::{self, BufRead, BufWriter, IsTerminal, Write};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail};
+use ombre_delivery::policies::compiled::Compiled;
 use ombre_language::assign::{Assignment, assign_list};
 use ombre_language::policy::SlotTables;
 use ombre_language::similar::did_you_mean;
 use ombre_plan::document::open;
 use ombre_plan::plan::Plan;
+use ombre_store::{Store, StoreError, Stored};
 use reqwest::Url;
 use serde_json::{Value, json};
 
@@ -20,8 +22,6 @@ use super::fallbacks::Fallbacks;
 use super::output::OutputFormat;
 use super::values::address;
 use crate::client::credentials::CredentialArgs;
-use crate::policies::compiled::Compiled;
-use crate::store::{Store, StoreError, Stored};
 
 /// `ombre assign`.
 #[derive(Clone, Debug, clap::Args)]

@@ -1,16 +1,16 @@
 //! `ombre audit`: who changed something, and who tried to.
 
 use ombre_api::records::AuditRecord;
+use ombre_api::timestamp::short;
 use ombre_api::views::{Page, Whole};
 use ombre_release::duration::Moment;
+use ombre_runtime::terminal::escaped;
 use serde_json::{Value, json};
 
 use super::controller_client::{ControllerArgs, ControllerClient, service_name, typed};
 use super::output::OutputFormat;
 use super::table::{headed, optional, plain};
 use super::values::since;
-use crate::terminal::escaped;
-use crate::timestamp::short;
 
 /// Entries that are asked for at once.
 const PAGE: usize = 1000;

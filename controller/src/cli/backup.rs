@@ -3,6 +3,9 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::anyhow;
+use ombre_delivery::policies::restore_changes::Changes;
+use ombre_runtime::clock::wall;
+use ombre_store::{PostgresServer, Restore, RestoreTarget, Store, StoreKind, Stored};
 use serde_json::json;
 
 use super::actor::ActorArgs;
@@ -10,9 +13,6 @@ use super::controller_client::TrustArgs;
 use super::output::OutputFormat;
 use super::server_args::ServerArgs;
 use super::state_dir::StateDirArgs;
-use crate::clock::wall;
-use crate::policies::restore_changes::Changes;
-use crate::store::{PostgresServer, Restore, RestoreTarget, Store, StoreKind, Stored};
 
 /// `ombre backup`.
 #[derive(Clone, Debug, clap::Args)]

@@ -6,12 +6,12 @@ mod args;
 use anyhow::{Context, ensure};
 pub(crate) use ombre_envoy::bootstrap::ControllerAddress;
 use ombre_envoy::bootstrap::{self, Bootstrap, Tls};
+use ombre_evidence::pushed_filter;
 use ombre_plan::filter_kind::FilterKind;
+use ombre_runtime::files::read_token;
 use ombre_xds::node::FILTER_KEY;
 
 use super::output::OutputFormat;
-use crate::evidence::pushed_filter;
-use crate::files::read_token;
 pub(crate) use args::BootstrapArgs;
 
 /// Prints the bootstrap. Envoy reads it as YAML and as JSON.

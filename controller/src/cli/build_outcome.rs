@@ -7,12 +7,15 @@ use std::io::{self, IsTerminal, Write};
 use ombre_api::builds::BuildsView;
 use ombre_api::history::HistoryEvent;
 use ombre_api::records::HistoryEntry;
+use ombre_api::timestamp::short;
 use ombre_api::views::Page;
+use ombre_engine::release_log::Dismissal;
 use ombre_release::builds::{Build, BuildState};
 use ombre_release::duration::Moment;
 use ombre_release::evidence::EndpointTable;
 use ombre_release::fleet::Attempt;
 use ombre_release::machine::{BuildRecord, Phase};
+use ombre_runtime::terminal::{escaped, exemplar};
 use serde::Deserialize;
 use serde_json::json;
 
@@ -21,9 +24,6 @@ use super::endpoint_table;
 use super::exit::Ended;
 use super::output::OutputFormat;
 use super::screen::Screen;
-use crate::release_log::Dismissal;
-use crate::terminal::{escaped, exemplar};
-use crate::timestamp::short;
 
 /// A release as the history has it.
 #[derive(Deserialize)]

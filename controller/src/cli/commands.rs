@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::bail;
+use ombre_access::ServicePatterns;
 use ombre_api::builds::SlotUsage;
 use ombre_api::error::ErrorCode;
 use ombre_api::messages::{CommandRequest, Running};
@@ -12,6 +13,7 @@ use ombre_api::views::{CommandOutcome, Whole};
 use ombre_plan::share::Share;
 use ombre_release::duration::Millis;
 use ombre_release::machine::{Command, PhaseName};
+use ombre_runtime::terminal::escaped;
 use serde_json::{Value, json};
 
 use super::actor::ActorArgs;
@@ -24,8 +26,6 @@ use super::propagation::wait_until;
 use super::release::{self, ReleaseArgs};
 use super::values::{duration, share};
 use super::wait::{self, Standing, WaitFor, Wanted};
-use crate::access::ServicePatterns;
-use crate::terminal::escaped;
 
 /// What a command did to one release.
 type Outcome = Whole<CommandOutcome>;

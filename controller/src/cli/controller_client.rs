@@ -5,6 +5,8 @@ use std::path::PathBuf;
 use std::slice;
 
 use anyhow::ensure;
+use ombre_runtime::http_clients::address::is_loopback;
+use ombre_runtime::http_clients::{Clients, ClientsError};
 use reqwest::Url;
 
 use super::fallbacks::Fallbacks;
@@ -12,8 +14,6 @@ use super::values::address;
 use crate::client::credentials::{Credential, CredentialArgs};
 pub(crate) use crate::client::{ControllerClient, Refused};
 pub(super) use crate::client::{is_not_found, runtime, service_name, service_path, typed};
-use crate::http_clients::address::is_loopback;
-use crate::http_clients::{Clients, ClientsError};
 
 /// Where a controller is by default.
 pub(super) const CONTROLLER: &str = "http://127.0.0.1:8600";

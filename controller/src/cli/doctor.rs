@@ -6,10 +6,13 @@ use std::time::Duration;
 
 use ombre_api::messages::Service;
 use ombre_api::views::{Presence, Services};
+use ombre_delivery::envoy_files::inspection::Inspection;
 use ombre_envoy::check::{self, Evidence, Known, Notes};
 use ombre_envoy::target::Target;
 use ombre_language::policy::ServiceApis;
 use ombre_release::builds::HomeState;
+use ombre_runtime::http_clients::address::shown;
+use ombre_runtime::terminal::escaped;
 use reqwest::Url;
 use serde::{Deserialize, Serialize};
 
@@ -18,9 +21,6 @@ use super::exit::Ended;
 use super::output::OutputFormat;
 use super::values::address;
 use crate::client::{checkup, clocks};
-use crate::envoy_files::inspection::Inspection;
-use crate::http_clients::address::shown;
-use crate::terminal::escaped;
 
 /// How long an Envoy has to answer.
 const TIME_LIMIT: Duration = Duration::from_secs(5);

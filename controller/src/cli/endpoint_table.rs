@@ -5,9 +5,9 @@ use std::fmt::Display;
 use console::truncate_str;
 use ombre_release::evidence::{EndpointRow, EndpointTable, Sides};
 use ombre_release::finding::Measure;
+use ombre_runtime::terminal::escaped;
 
 use super::table::{optional, table};
-use crate::terminal::escaped;
 
 /// A build's ID is cut to this width in headings.
 const ID_WIDTH: usize = 12;

@@ -2,11 +2,11 @@
 
 use ombre_api::views::Envoys;
 use ombre_release::duration::Moment;
+use ombre_runtime::clock::wall;
 
 use super::controller_client::{ControllerArgs, ControllerClient};
 use super::output::OutputFormat;
 use super::table::{age, moment, optional, table};
-use crate::clock::wall;
 
 /// `ombre envoys`.
 #[derive(Clone, Debug, clap::Args)]

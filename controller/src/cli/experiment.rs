@@ -9,13 +9,13 @@ use ombre_api::experiments::{
     ExperimentState,
 };
 use ombre_api::views::Whole;
+use ombre_experiments::csv;
 use ombre_language::policy::is_name;
 
 use super::actor::ActorArgs;
 use super::controller_client::{ControllerArgs, ControllerClient, service_path, typed};
 use super::output::OutputFormat;
 use super::propagation::Followers;
-use crate::experiments::csv;
 pub(crate) use import::ImportArgs;
 
 /// `ombre experiment`.

@@ -5,6 +5,7 @@
 use std::path::PathBuf;
 
 use ombre_api::views::Described;
+use ombre_delivery::policies::compiled::Compiled;
 use ombre_language::explain::{explain_routed, read_trace};
 use ombre_language::policy::SlotTables;
 use ombre_plan::active::ActivePlan;
@@ -12,6 +13,8 @@ use ombre_plan::decisions::DecisionTable;
 use ombre_plan::document::Revision;
 use ombre_plan::experiments::UnitKey;
 use ombre_release::duration::Moment;
+use ombre_server::api::explain_request::ExplainRequest;
+use ombre_store::Store;
 use reqwest::Url;
 use serde_json::{Map, Value};
 
@@ -19,10 +22,7 @@ use super::controller_client::{CONTROLLER, ControllerArgs, ControllerClient, Tru
 use super::fallbacks::Fallbacks;
 use super::output::OutputFormat;
 use super::values::{address, since};
-use crate::api::explain_request::ExplainRequest;
 use crate::client::credentials::CredentialArgs;
-use crate::policies::compiled::Compiled;
-use crate::store::Store;
 
 /// `ombre explain`.
 #[derive(Clone, Debug, clap::Args)]

@@ -2,11 +2,11 @@
 
 use std::path::PathBuf;
 
+use ombre_evidence::guardrails::{GuardrailStore, StoreFiles};
+use ombre_runtime::http_clients::Clients;
 use reqwest::Url;
 
 use super::values::address;
-use crate::evidence::guardrails::{GuardrailStore, StoreFiles};
-use crate::http_clients::Clients;
 
 /// The store of guardrails.
 #[derive(Clone, Debug, Default, clap::Args)]

@@ -5,6 +5,7 @@ use std::collections::VecDeque;
 
 use ombre_api::history::EntryKind;
 use ombre_api::records::HistoryEntry;
+use ombre_api::timestamp::short;
 use ombre_api::views::{Page, Whole};
 use ombre_release::duration::Moment;
 use serde_json::json;
@@ -13,7 +14,6 @@ use super::controller_client::{ControllerArgs, ControllerClient, service_name, t
 use super::output::OutputFormat;
 use super::table::headed;
 use super::values::since;
-use crate::timestamp::short;
 
 /// Entries that are asked for at once.
 const PAGE: usize = 200;

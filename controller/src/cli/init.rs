@@ -13,12 +13,12 @@ mod report;
 use std::path::{Path, PathBuf};
 
 use anyhow::{anyhow, ensure};
+use ombre_delivery::envoy_files::directory::Directory;
+use ombre_delivery::envoy_files::source::Source;
 use ombre_envoy::flags::Flags;
 
 use super::controller_client::runtime;
 use super::output::OutputFormat;
-use crate::envoy_files::directory::Directory;
-use crate::envoy_files::source::Source;
 pub(crate) use args::InitArgs;
 use draft::Generator;
 use previous::Previous;

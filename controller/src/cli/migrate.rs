@@ -1,12 +1,12 @@
 //! `ombre migrate`: brings the tables of a PostgreSQL database up to date.
 
 use anyhow::Context;
+use ombre_store::Store;
 use serde_json::json;
 
 use super::controller_client::TrustArgs;
 use super::output::OutputFormat;
 use super::server_args::ServerArgs;
-use crate::store::Store;
 
 /// `ombre migrate`.
 #[derive(Clone, Debug, clap::Args)]

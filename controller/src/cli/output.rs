@@ -9,11 +9,11 @@ use anstream::{AutoStream, ColorChoice};
 use anstyle::{AnsiColor, Style};
 use clap::ValueEnum;
 use ombre_language::problem::{Problem, Problems};
+use ombre_runtime::terminal::{escaped, escaped_lines};
 use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::controller_client::Refused;
-use crate::terminal::{escaped, escaped_lines};
 
 /// Nobody reads the answers any more: `ombre status --watch | head`. That ends a command, and is no failure.
 #[derive(Clone, Copy, Debug, thiserror::Error)]

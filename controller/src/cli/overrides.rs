@@ -3,8 +3,11 @@
 
 use anyhow::bail;
 use ombre_api::messages::OverridesResponse;
+use ombre_api::timestamp::short;
 use ombre_api::views::Whole;
+use ombre_delivery::policies::overrides::{FLEET, place, sentence_in_force, sentence_of};
 use ombre_release::duration::Moment;
+use ombre_runtime::terminal::escaped;
 use serde_json::{Value, json};
 
 use super::actor::ActorArgs;
@@ -13,9 +16,6 @@ use super::output::OutputFormat;
 use super::propagation::Followers;
 use super::table::headed;
 use super::values::until;
-use crate::policies::overrides::{FLEET, place, sentence_in_force, sentence_of};
-use crate::terminal::escaped;
-use crate::timestamp::short;
 
 /// `ombre override`.
 #[derive(Clone, Debug, clap::Args)]

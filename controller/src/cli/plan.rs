@@ -4,20 +4,20 @@ use std::path::PathBuf;
 
 use anyhow::anyhow;
 use ombre_api::views::{Described, Preview, Whole};
+use ombre_delivery::policies::compiled::Compiled;
+use ombre_delivery::policies::preview::{InForce, preview};
 use ombre_language::decisions::Overrides;
 use ombre_language::policy::SlotTables;
+use ombre_runtime::clock::wall;
+use ombre_runtime::files::{StoredFiles, proposed};
+use ombre_server::api::body::LIMIT;
+use ombre_server::api::preview::PreviewRequest;
 use reqwest::StatusCode;
 use serde_json::json;
 
 use super::controller_client::{ControllerArgs, ControllerClient, Refused, typed};
 use super::exit::Ended;
 use super::output::OutputFormat;
-use crate::api::body::LIMIT;
-use crate::api::preview::PreviewRequest;
-use crate::clock::wall;
-use crate::files::{StoredFiles, proposed};
-use crate::policies::compiled::Compiled;
-use crate::policies::preview::{InForce, preview};
 
 /// `ombre plan`.
 #[derive(Clone, Debug, clap::Args)]

@@ -2,9 +2,10 @@
 
 use std::time::{Duration, Instant};
 
+use ombre_runtime::terminal::escaped;
+
 use super::output::OutputFormat;
 use super::screen::{Screen, View};
-use crate::terminal::escaped;
 
 /// A status is repeated after this much silence. CI systems end jobs that are silent for long.
 const HEARTBEAT: Duration = Duration::from_secs(60);

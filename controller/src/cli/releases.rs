@@ -2,6 +2,7 @@
 
 use console::truncate_str;
 use ombre_api::releases::{ReleaseRecord, ReleaseRecords};
+use ombre_api::timestamp::{short, span};
 use ombre_release::duration::{Millis, Moment};
 use serde::Deserialize;
 
@@ -10,7 +11,6 @@ use super::endpoint_table::short_id;
 use super::output::OutputFormat;
 use super::table::{headed, optional};
 use super::values::since;
-use crate::timestamp::{short, span};
 
 const CAUSE_WIDTH: usize = 70;
 

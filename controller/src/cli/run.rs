@@ -5,6 +5,8 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use anyhow::ensure;
+use ombre_delivery::envoys::process::{self, EnvoyProcess};
+use ombre_delivery::policies::compiled::Compiled;
 use ombre_language::policy::SlotTables;
 use ombre_plan::filter_kind::FilterKind;
 use tokio::time::sleep;
@@ -13,8 +15,6 @@ use super::bootstrap::{BootstrapArgs, ControllerAddress, bootstrap};
 use super::embedded;
 use super::output::OutputFormat;
 use super::serve::{self, ServeArgs};
-use crate::envoys::process::{self, EnvoyProcess};
-use crate::policies::compiled::Compiled;
 
 /// The time between two looks at whether Envoy still runs.
 const PAUSE: Duration = Duration::from_millis(100);

@@ -4,13 +4,13 @@ use std::env;
 
 use console::{Style, Term, measure_text_width, truncate_str};
 use ombre_api::stages::Stages;
+use ombre_api::timestamp::span;
 use ombre_release::duration::Millis;
 use ombre_release::evidence::EndpointTable;
+use ombre_runtime::terminal::escaped;
 
 use super::endpoint_table::{self, short_id};
 use super::output::OutputFormat;
-use crate::terminal::escaped;
-use crate::timestamp::span;
 
 /// A wider heading is hard to read.
 const HEADING_WIDTH: usize = 79;

@@ -13,31 +13,31 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::ensure;
+use ombre_delivery::envoys::xds::Xds;
+use ombre_delivery::policies::publish::Publisher;
+use ombre_delivery::policies::selection::PolicySet;
+use ombre_engine::gates::GateClient;
+use ombre_evidence::collector::Collector;
+use ombre_evidence::pushed::PushedStatistics;
 use ombre_kubernetes::client::Client;
 use ombre_kubernetes::settings::Settings;
 use ombre_language::load::Files;
 use ombre_listen::BoundListener;
+use ombre_runtime::files::Reader;
+use ombre_runtime::logging;
+use ombre_runtime::metrics::Metrics;
+use ombre_runtime::store::access::StoreAccess;
+use ombre_server::api::SignIn;
+use ombre_server::http_servers::{HttpServers, admin_socket};
+use ombre_server::kubernetes::rbac::Rbac;
+use ombre_server::notify::audit_export::AuditExport;
+use ombre_server::notify::webhooks::{slack_channels, webhooks};
+use ombre_server::process::{self, StopSignals};
+use ombre_server::{NewCollector, Server};
 use ombre_xds::resources::FilterCode;
 use tokio::sync::watch;
 
 use super::embedded;
-use crate::api::SignIn;
-use crate::envoys::xds::Xds;
-use crate::evidence::collector::Collector;
-use crate::evidence::pushed::PushedStatistics;
-use crate::files::Reader;
-use crate::kubernetes::rbac::Rbac;
-use crate::logging;
-use crate::metrics::Metrics;
-use crate::notify::audit_export::AuditExport;
-use crate::notify::webhooks::{slack_channels, webhooks};
-use crate::policies::publish::Publisher;
-use crate::policies::selection::PolicySet;
-use crate::releases::gates::GateClient;
-use crate::server::http_servers::{HttpServers, admin_socket};
-use crate::server::process::{self, StopSignals};
-use crate::server::{NewCollector, Server};
-use crate::store::access::StoreAccess;
 pub(crate) use args::ServeArgs;
 
 /// Serves until SIGTERM or Ctrl-C.

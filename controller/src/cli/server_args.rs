@@ -3,8 +3,8 @@
 use std::env;
 use std::path::PathBuf;
 
-use crate::http_clients::Clients;
-use crate::store::{PostgresAddressError, PostgresServer};
+use ombre_runtime::http_clients::Clients;
+use ombre_store::{PostgresAddressError, PostgresServer};
 
 /// The PostgreSQL database of one or several controllers.
 #[derive(Clone, Debug, Default, clap::Args)]

@@ -8,13 +8,13 @@ use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail};
+use ombre_delivery::policies::compiled::Compiled;
+use ombre_engine::recording::Line;
+use ombre_engine::simulation::Simulation;
 use ombre_language::policy::SlotTables;
 use ombre_release::fleet::ReleaseSpec;
 
 use super::output::OutputFormat;
-use crate::policies::compiled::Compiled;
-use crate::releases::recording::Line;
-use crate::releases::simulation::Simulation;
 
 /// `ombre simulate`.
 #[derive(Clone, Debug, clap::Args)]

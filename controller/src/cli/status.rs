@@ -13,13 +13,13 @@ use ombre_api::jobs::JobView;
 use ombre_api::messages::{Attention, Running, Traffic};
 use ombre_api::views::{Status, Whole};
 use ombre_language::problem::Problem;
+use ombre_runtime::clock::wall;
+use ombre_runtime::terminal::escaped;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::controller_client::{ControllerArgs, ControllerClient, is_not_found};
 use super::output::{OutputFormat, URGENT};
-use crate::clock::wall;
-use crate::terminal::escaped;
 pub(super) use overview::controllers;
 
 /// How often `--watch` asks.

@@ -2,12 +2,11 @@
 
 use std::fmt::Write as _;
 
+pub(super) use ombre_api::timestamp::moment;
+use ombre_api::timestamp::span;
 use ombre_release::duration::Moment;
+use ombre_runtime::terminal::escaped;
 use serde_json::Value;
-
-use crate::terminal::escaped;
-pub(super) use crate::timestamp::moment;
-use crate::timestamp::span;
 
 /// Stands for a value that is absent.
 pub(super) const NOTHING: &str = "-";

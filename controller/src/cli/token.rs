@@ -2,11 +2,11 @@
 
 use std::io;
 
+use ombre_access::Role;
+use ombre_access::token::Token;
 use serde_json::json;
 
 use super::output::OutputFormat;
-use crate::access::Role;
-use crate::access::token::Token;
 
 /// `ombre token`.
 #[derive(Clone, Debug, clap::Args)]
@@ -64,9 +64,9 @@ fn lines(args: &CreateArgs, token: &Token) -> String {
 #[cfg(test)]
 mod tests {
     use clap::ValueEnum;
+    use ombre_access::raw::load;
 
     use super::*;
-    use crate::access::raw::load;
 
     #[test]
     fn lines_are_valid_in_an_access_file() {

@@ -4,9 +4,17 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use ombre_access::raw;
+use ombre_delivery::envoys::cluster_check::ClusterCheck;
+use ombre_delivery::envoys::config_dump;
+use ombre_delivery::policies::automation::planned;
+use ombre_delivery::policies::compiled::Compiled;
+use ombre_delivery::policies::load::PolicyCheck;
 use ombre_envoy::check::Summary;
 use ombre_language::policy::{Policy, SlotTables};
 use ombre_language::problem::{Problem, Problems};
+use ombre_runtime::http_clients::address::shown;
+use ombre_runtime::terminal::escaped;
 use reqwest::Url;
 use serde::Serialize;
 
@@ -14,14 +22,6 @@ use super::controller_client::{TrustArgs, runtime};
 use super::guardrail_args::GuardrailArgs;
 use super::output::OutputFormat;
 use super::values::address;
-use crate::access::raw;
-use crate::envoys::cluster_check::ClusterCheck;
-use crate::envoys::config_dump;
-use crate::http_clients::address::shown;
-use crate::policies::automation::planned;
-use crate::policies::compiled::Compiled;
-use crate::policies::load::PolicyCheck;
-use crate::terminal::escaped;
 
 /// How long an Envoy has to show its configuration.
 const TIME_LIMIT: Duration = Duration::from_secs(5);

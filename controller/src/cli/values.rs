@@ -1,11 +1,10 @@
 //! Values in the forms that people write: addresses, times and shares.
 
+use ombre_api::timestamp::{moment_of, short};
 use ombre_plan::share::Share;
 use ombre_release::duration::{Millis, Moment};
+use ombre_runtime::clock::wall;
 use reqwest::Url;
-
-use crate::clock::wall;
-use crate::timestamp::{moment_of, short};
 
 const DAY: Millis = Millis::from_secs(24 * 60 * 60);
 

@@ -12,6 +12,7 @@ use ombre_plan::share::Share;
 use ombre_release::builds::{Build, BuildState};
 use ombre_release::duration::{Millis, Moment};
 use ombre_release::machine::{BuildRecord, PhaseName};
+use ombre_runtime::terminal::exemplar;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -25,7 +26,6 @@ use super::polling::{Polling, Progress, UNAPPLIED};
 use super::progress::Waiting;
 use super::screen::View;
 use super::values::duration;
-use crate::terminal::exemplar;
 
 /// `ombre wait`.
 #[derive(Clone, Debug, clap::Args)]

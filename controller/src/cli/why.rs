@@ -2,7 +2,9 @@
 
 use ombre_api::history::EntryKind;
 use ombre_api::records::HistoryEntry;
+use ombre_api::timestamp::short;
 use ombre_api::views::{Release, Whole};
+use ombre_runtime::terminal::{escaped, exemplar};
 use serde_json::json;
 
 use super::controller_client::{ControllerArgs, ControllerClient, is_not_found};
@@ -10,8 +12,6 @@ use super::endpoint_table;
 use super::history::Entries;
 use super::output::OutputFormat;
 use super::status::service::window;
-use crate::terminal::{escaped, exemplar};
-use crate::timestamp::short;
 
 /// The endpoints that are shown without `--output wide`.
 const ROWS: usize = 20;

@@ -1,21 +1,20 @@
 //! What one Envoy says at its admin address.
 
+use ombre_delivery::envoy_files::inspection::Inspection;
+use ombre_delivery::envoys::{config_dump, stat_name};
 use ombre_envoy::check::{Findings, Known};
 use ombre_envoy::configuration::Configuration;
 use ombre_envoy::document::Part;
 use ombre_envoy::installation::Installation;
 use ombre_envoy::model::Model;
+use ombre_evidence::statistics::{ClusterReader, Statistic};
 use ombre_language::policy::ServiceApis;
+use ombre_runtime::http_clients::address::admin_endpoint;
+use ombre_runtime::http_clients::body::get;
 use reqwest::{Client, Url};
 use serde_json::Value;
 
 use super::clocks;
-use crate::envoy_files::inspection::Inspection;
-use crate::envoys::config_dump;
-use crate::evidence::statistics::scrape::stat_name;
-use crate::evidence::statistics::{ClusterReader, Statistic};
-use crate::http_clients::address::admin_endpoint;
-use crate::http_clients::body::get;
 
 /// The statistics of thousands of clusters have some MiB.
 const SIZE_LIMIT: usize = 256 << 20;

@@ -1,13 +1,12 @@
 //! Compares the clocks of the controller and of Envoys with the one here.
 
+use ombre_api::timestamp::{moment, moment_of, span};
 use ombre_api::views::Status;
 use ombre_release::duration::{Millis, Moment};
+use ombre_runtime::clock::wall;
+use ombre_runtime::http_clients::address::admin_endpoint;
 use reqwest::header::DATE;
 use reqwest::{Client, Url};
-
-use crate::clock::wall;
-use crate::http_clients::address::admin_endpoint;
-use crate::timestamp::{moment, moment_of, span};
 
 /// Clocks that differ by more move the ends of overrides.
 const TOLERANCE: Millis = Millis::from_secs(5);

@@ -4,14 +4,14 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
+use ombre_access::admin_token;
+use ombre_runtime::files::read_token;
+use ombre_runtime::http_clients::Clients;
+use ombre_runtime::http_clients::address::is_loopback;
 use reqwest::Url;
 use reqwest::header::HeaderValue;
 
 use super::github::GitHubActions;
-use crate::access::admin_token;
-use crate::files::read_token;
-use crate::http_clients::Clients;
-use crate::http_clients::address::is_loopback;
 
 /// The state directory of `ombre serve` without options.
 const STATE_DIR: &str = "ombre-state";

@@ -5,12 +5,11 @@ use std::time::Duration;
 use anyhow::Context;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use ombre_runtime::clock::wall;
+use ombre_runtime::http_clients::Clients;
+use ombre_runtime::http_clients::body::{BodyError, body, send};
 use reqwest::Url;
 use serde::Deserialize;
-
-use crate::clock::wall;
-use crate::http_clients::Clients;
-use crate::http_clients::body::{BodyError, body, send};
 
 const AUDIENCE: &str = "ombre";
 /// A token is renewed so many seconds before it expires, which covers clocks that differ.

@@ -4,10 +4,10 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use ombre_api::views::{Envoy, Envoys, Presence};
+use ombre_runtime::terminal::escaped;
 use serde_json::Value;
 
 use super::ControllerClient;
-use crate::terminal::escaped;
 
 /// The longest time, for everything that one command line does together.
 const PATIENCE: Duration = Duration::from_secs(3);

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use ombre_controller::cli;
-use ombre_controller::recording::{Input, Line};
+use ombre_engine::recording::{Input, Line};
 use ombre_release::duration::{Millis, Moment};
 use ombre_release::fleet::Samples;
 use serde_json::{Value, json};

@@ -2,7 +2,7 @@
 
 use std::thread::sleep;
 
-use ombre_controller::TokenHash;
+use ombre_access::token::TokenHash;
 use ombre_tests::postgres::Postgres;
 use ombre_tests::several::database;
 

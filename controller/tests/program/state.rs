@@ -385,7 +385,7 @@ mod long {
         let dir = released();
         // Each command is logged, and this test does not read the log.
         let mut command = ombre(dir.path());
-        let filter = "info,ombre_controller::releases=warn";
+        let filter = "info,ombre_engine=warn";
         let serving = Serving::run(command.env("RUST_LOG", filter).arg("serve"));
         let state = dir.path().join("state");
         let mut stored = Stored { serving, state };

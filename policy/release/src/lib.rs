@@ -7,6 +7,7 @@
 
 pub mod builds;
 pub mod calendar;
+pub mod caveats;
 mod check;
 mod decide;
 mod detect;

@@ -11,7 +11,11 @@ use anyhow::{Context, bail, ensure};
 use ombre_api::experiments::{
     EventAction, EventFindings, EventReceipt, ExperimentList, RowProblem,
 };
+use ombre_api::timestamp::short;
+use ombre_experiments::event_file::row::{Dialect, Field, FileError, Place, Row};
+use ombre_experiments::event_file::{self, Clock, Decimal, Zone};
 use ombre_release::duration::Moment;
+use ombre_runtime::clock::wall;
 use serde::Serialize;
 use serde_json::json;
 use serde_json::value::{RawValue, to_raw_value};
@@ -20,10 +24,6 @@ use crate::cli::controller_client::{
     ControllerArgs, ControllerClient, Refused, service_path, typed,
 };
 use crate::cli::output::OutputFormat;
-use crate::clock::wall;
-use crate::event_file::row::{Dialect, Field, FileError, Place, Row};
-use crate::event_file::{self, Clock, Decimal, Zone};
-use crate::timestamp::short;
 
 /// Live events and exposures wait for the commit of a batch, so it is kept short.
 const BATCH_ROWS: usize = 2000;

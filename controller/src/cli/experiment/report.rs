@@ -3,12 +3,12 @@
 use ombre_api::experiments::{
     EventAccount, Experiment, ExperimentGroup, ExperimentResults, GoalResults,
 };
+use ombre_api::timestamp::short;
+use ombre_experiments::verdict::{absolute, relative};
 use ombre_release::duration::Moment;
 
 use crate::cli::output::URGENT;
 use crate::cli::table::{headed, optional, table};
-use crate::experiments::verdict::{absolute, relative};
-use crate::timestamp::short;
 
 pub(super) fn list(all: &[Experiment]) -> String {
     if all.is_empty() {

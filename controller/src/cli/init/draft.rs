@@ -5,6 +5,10 @@ use std::fs;
 use std::path::{PathBuf, absolute};
 
 use anyhow::{Context, bail, ensure};
+use ombre_delivery::envoy_files::NewFile;
+use ombre_delivery::envoy_files::copies::Copies;
+use ombre_delivery::envoy_files::directory::Directory;
+use ombre_delivery::envoy_files::source::{Source, Task};
 use ombre_envoy::additions::Additions;
 use ombre_envoy::adoption::{Adoption, Existing, Selection};
 use ombre_envoy::configuration::Configuration;
@@ -13,15 +17,11 @@ use ombre_envoy::installation::Installation;
 use ombre_envoy::model::Model;
 use ombre_envoy::removed_setup::RemovedSetup;
 use ombre_envoy::{api_version, cap};
+use ombre_evidence::pushed_filter;
 use ombre_language::load::{SourceFile, load};
+use ombre_runtime::files::{Reader, read_token};
 
 use super::args::InitArgs;
-use crate::envoy_files::NewFile;
-use crate::envoy_files::copies::Copies;
-use crate::envoy_files::directory::Directory;
-use crate::envoy_files::source::{Source, Task};
-use crate::evidence::pushed_filter;
-use crate::files::{Reader, read_token};
 
 pub(super) struct Generator<'g> {
     pub(super) args: &'g InitArgs,

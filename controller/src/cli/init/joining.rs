@@ -3,8 +3,8 @@
 use ombre_envoy::flags::Flags;
 use ombre_envoy::model::Model;
 
-use crate::envoy_files::directory::Directory;
-use crate::envoy_files::source::Source;
+use ombre_delivery::envoy_files::directory::Directory;
+use ombre_delivery::envoy_files::source::Source;
 
 /// In a new directory, takes the socket from the installation beside the policy, and gives the Envoy a name of its own.
 /// The directory remembers both.

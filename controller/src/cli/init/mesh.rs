@@ -5,6 +5,7 @@ use std::io::{Write, stdout};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, ensure};
+use ombre_delivery::envoy_files::{NewFile, read_bytes, secret, write};
 use ombre_mesh::args::Mesh;
 use ombre_mesh::files::{Change, File, render};
 use ombre_mesh::helm;
@@ -14,7 +15,6 @@ use serde_json::json;
 use super::args::InitArgs;
 use super::report::lines;
 use crate::cli::output::OutputFormat;
-use crate::envoy_files::{NewFile, read_bytes, secret, write};
 
 const MOST_FILES: usize = 1000;
 /// The levels of subdirectories that are read.

@@ -4,6 +4,10 @@ use std::fs;
 use std::path::Path;
 
 use anyhow::ensure;
+use ombre_delivery::envoy_files::checksums::Checksums;
+use ombre_delivery::envoy_files::directory::{Directory, SOCKET};
+use ombre_delivery::envoy_files::source::Source;
+use ombre_delivery::envoy_files::{NewFile, secret};
 use ombre_envoy::dropped;
 use ombre_envoy::flags::{Flags, Unmanaged};
 use ombre_envoy::installation::Installation;
@@ -11,10 +15,6 @@ use ombre_envoy::model::Model;
 use ombre_envoy::removed_setup::RemovedSetup;
 
 use super::draft::{Draft, Generator};
-use crate::envoy_files::checksums::Checksums;
-use crate::envoy_files::directory::{Directory, SOCKET};
-use crate::envoy_files::source::Source;
-use crate::envoy_files::{NewFile, secret};
 
 pub(super) struct Previous {
     /// The output that stems from the given configuration, unless it is that configuration.

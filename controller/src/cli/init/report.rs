@@ -2,14 +2,14 @@
 
 use std::path::{Path, absolute};
 
+use ombre_delivery::envoy_files::directory::SOCKET;
+use ombre_delivery::envoy_files::{NewFile, write};
 use ombre_envoy::model::Model;
 use serde_json::json;
 
 use super::draft::{Draft, Generator};
 use crate::cli::embedded;
 use crate::cli::output::OutputFormat;
-use crate::envoy_files::directory::SOCKET;
-use crate::envoy_files::{NewFile, write};
 
 /// A summary lists this many routes that are not adopted.
 const MOST_LEFT: usize = 5;

@@ -5,13 +5,13 @@ use std::str::FromStr;
 use std::{env, fmt};
 
 use ombre_api::builds::{BuildAction, BuildCommandRequest};
+use ombre_engine::release_log::USUAL_REASON;
 use ombre_plan::probe::{ProbeRequest, ProbeUrlError};
 use ombre_release::duration::Millis;
 
 use crate::cli::actor::ActorArgs;
 use crate::cli::controller_client::ControllerArgs;
 use crate::cli::values::duration;
-use crate::release_log::USUAL_REASON;
 
 /// The default of `--timeout`.
 const TIMEOUT: Millis = Millis::from_secs(2 * 3600);

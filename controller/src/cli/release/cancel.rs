@@ -1,12 +1,12 @@
 //! `ombre release --cancel`.
 
 use ombre_api::jobs::{CancelRequest, Cancellation};
+use ombre_runtime::terminal::escaped;
 
 use super::args::ReleaseArgs;
 use crate::cli::controller_client::{ControllerClient, service_path, typed};
 use crate::cli::exit::Ended;
 use crate::cli::output::OutputFormat;
-use crate::terminal::escaped;
 
 pub(super) fn run(args: &ReleaseArgs, output: OutputFormat) -> anyhow::Result<Ended> {
     let (client, service) = (ControllerClient::new(&args.at)?, &args.service);

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use anyhow::anyhow;
 use ombre_api::builds::{BuildAction, BuildsStatus};
+use ombre_api::runner::{Runner, Step};
 use ombre_release::builds::{BuildState, HomeState};
 use ombre_release::duration::Millis;
 
@@ -15,7 +16,6 @@ use super::sender::{TimedOut, is_dismissed};
 use super::{readiness, smoke};
 use crate::cli::exit::Ended;
 use crate::cli::interrupts::{Interrupted, Interrupts};
-use crate::runner::{Runner, Step};
 
 /// A shorter build ID is likely to occur in the response of another build too.
 const DISTINCT_ID: usize = 6;

@@ -5,10 +5,12 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail, ensure};
 use ombre_api::builds::{BuildAction, BuildsStatus};
+use ombre_api::runner::ends_job;
 use ombre_plan::share::Share;
 use ombre_release::builds::{BuildState, HomeState, RollState, Slot};
 use ombre_release::duration::Millis;
 use ombre_release::machine::PhaseName;
+use ombre_status::jobs::untested_streams;
 
 use super::args::ReleaseArgs;
 use super::sender::Sender;
@@ -19,8 +21,6 @@ use crate::cli::output::OutputFormat;
 use crate::cli::polling::{Polling, Progress, UNAPPLIED};
 use crate::cli::propagation::Followers;
 use crate::cli::wait::Standing;
-use crate::releases::untested_streams;
-use crate::runner::ends_job;
 
 /// How long an undo waits for requests that prove it. The controller keeps watching after that.
 const PROOF: Duration = Duration::from_secs(5);

@@ -6,11 +6,11 @@ use anyhow::{bail, ensure};
 use ombre_api::builds::BuildsStatus;
 use ombre_release::builds::Readiness;
 use ombre_release::duration::Millis;
+use ombre_runtime::terminal::escaped;
 
 use super::sender::{Sender, TimedOut};
 use crate::cli::exit::Ended;
 use crate::cli::polling::{Polling, Progress};
-use crate::terminal::escaped;
 
 const TIMEOUT: Millis = Millis::from_secs(300);
 /// The default probe waits only this long for a slot that shows no sign of starting.

@@ -4,10 +4,10 @@ use std::env;
 use std::ffi::OsString;
 use std::path::Path;
 
+use ombre_engine::release_log::USUAL_REASON;
 use reqwest::Url;
 
 use super::args::ReleaseArgs;
-use crate::release_log::USUAL_REASON;
 
 /// Stands for what is left out.
 const OMITTED: &str = "...";

@@ -2,6 +2,8 @@
 
 use std::path::PathBuf;
 
+use ombre_delivery::policies::selection::PolicySet;
+use ombre_runtime::logging::LogFormat;
 use reqwest::Url;
 
 use super::console_args::ConsoleArgs;
@@ -14,8 +16,6 @@ use crate::cli::guardrail_args::GuardrailArgs;
 use crate::cli::server_args::ServerArgs;
 use crate::cli::state_dir::StateDirArgs;
 use crate::cli::values::address;
-use crate::logging::LogFormat;
-use crate::policies::selection::PolicySet;
 
 /// `ombre serve`.
 #[derive(Clone, Debug, clap::Args)]

@@ -2,16 +2,16 @@
 
 use std::sync::Arc;
 
+use ombre_access::oidc::OidcClient;
+use ombre_access::sessions::Sessions;
 use ombre_release::duration::Millis;
+use ombre_runtime::http_clients::Clients;
+use ombre_runtime::store::access::StoreAccess;
+use ombre_server::api::SignIn;
 use reqwest::Url;
 
 use super::slack_args::SlackArgs;
-use crate::access::oidc::OidcClient;
-use crate::access::sessions::Sessions;
-use crate::api::SignIn;
 use crate::cli::values::{address, duration};
-use crate::http_clients::Clients;
-use crate::store::access::StoreAccess;
 
 /// How people reach the console.
 #[derive(Clone, Debug, clap::Args)]

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use crate::evidence::guardrails::StoreFiles;
+use ombre_evidence::guardrails::StoreFiles;
 
 /// What the store of the evidence wants to see.
 #[derive(Clone, Debug, Default, clap::Args)]

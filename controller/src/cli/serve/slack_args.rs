@@ -4,11 +4,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use anyhow::Context;
+use ombre_access::ServicePatterns;
+use ombre_runtime::store::access::StoreAccess;
+use ombre_server::notify::webhooks::{Channel, Verbosity};
 use reqwest::Url;
-
-use crate::access::ServicePatterns;
-use crate::notify::webhooks::{Channel, Verbosity};
-use crate::store::access::StoreAccess;
 
 #[derive(Clone, Debug, clap::Args)]
 pub(super) struct SlackArgs {

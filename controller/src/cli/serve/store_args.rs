@@ -2,12 +2,12 @@
 
 use std::path::PathBuf;
 
+use ombre_experiments::ExperimentSettings;
 use ombre_release::duration::Millis;
+use ombre_store::StoreSettings;
 use reqwest::Url;
 
 use crate::cli::values::address;
-use crate::experiments::ExperimentSettings;
-use crate::store::StoreSettings;
 
 /// What the store keeps.
 #[derive(Clone, Debug, clap::Args)]

@@ -2,12 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use ombre_engine::recording::{Input, Line};
 use ombre_release::duration::Moment;
 use ombre_release::fleet::{ReleaseSamples, Samples};
 use ombre_release::samples::Sample;
 use serde::Deserialize;
-
-use crate::releases::recording::{Input, Line};
 
 /// What both versions of a service did in one tick.
 #[derive(Deserialize)]

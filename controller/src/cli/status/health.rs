@@ -4,12 +4,12 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use ombre_api::health::{ServiceHealth, VersionHealth};
 use ombre_api::messages::Traffic;
+use ombre_api::timestamp;
+use ombre_runtime::terminal::escaped;
 use serde::Deserialize;
 use serde_json::{Map, Value};
 
 use crate::cli::table::{NOTHING, optional, table};
-use crate::terminal::escaped;
-use crate::timestamp;
 
 /// The `health` of a status.
 pub(super) fn read(status: &Map<String, Value>) -> Vec<ServiceHealth> {

@@ -8,10 +8,10 @@ use ombre_api::messages::Service;
 use ombre_api::views::{Presence, Release, Services, Status};
 use ombre_release::breaker::Circuit;
 use ombre_release::duration::Moment;
+use ombre_runtime::terminal::escaped;
 
 use super::{health, not_running, traffic, urgent};
 use crate::cli::table::{age, optional, table};
-use crate::terminal::escaped;
 
 /// What needs a person comes first: at night an operator needs nothing else.
 pub(super) fn text(

@@ -2,8 +2,10 @@
 
 use ombre_api::builds::SlotsView;
 use ombre_api::experiments::Experiment;
+use ombre_api::health::ServiceHealth;
 use ombre_api::jobs::JobView;
 use ombre_api::messages::Traffic;
+use ombre_api::timestamp::{rounded_span, short};
 use ombre_api::views::{Envoy, Judgement, Line, Release, Whole};
 use ombre_release::breaker::Circuit;
 use ombre_release::duration::Moment;
@@ -12,8 +14,6 @@ use serde::Serialize;
 use super::health;
 use super::{not_running, traffic, urgent};
 use crate::cli::table::{age, plain, table};
-use crate::timestamp::{rounded_span, short};
-use ombre_api::health::ServiceHealth;
 
 /// The parts of a judgement that only `--verbose` shows.
 const INTERNALS: [&str; 8] = [

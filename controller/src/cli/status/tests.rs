@@ -3,6 +3,7 @@
 
 use std::fs;
 
+use ombre_engine::testing::{BEGUN, Story};
 use ombre_plan::share::Share;
 use ombre_release::duration::{Millis, Moment};
 use ombre_release::machine::{
@@ -14,7 +15,6 @@ use ombre_release::triggers::Trigger;
 use serde_json::{Value, from_value, json};
 
 use super::{needs_person, overview, service};
-use crate::releases::testing::{BEGUN, Story};
 
 const GOLDEN: &str = "src/cli/status/golden.txt";
 const NOW: Moment = BEGUN.after(Millis::from_secs(90));

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 pub use ombre_api::history::EntryKind;
-use ombre_api::history::HistoryEvent;
+pub use ombre_api::new_entry::NewEntry;
 pub use ombre_api::records::HistoryEntry;
 use ombre_plan::outcomes::Exemplar;
 use ombre_release::duration::Moment;
@@ -28,19 +28,6 @@ const KEPT_IN_ALL: i64 = 50_000;
 /// The field of an entry's detail that tells a repeated command or override from a new one.
 pub const REQUEST_KEY: &str = "request";
 
-/// Something that happened and is to be stored.
-#[derive(Clone, Debug)]
-pub struct NewEntry {
-    /// When it happened.
-    pub at: Moment,
-    /// The kind of event.
-    pub kind: EntryKind,
-    /// The person who did it, and why.
-    pub by: Option<(String, String)>,
-    /// Everything about it.
-    pub detail: Value,
-}
-
 /// Selects entries.
 #[derive(Clone, Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
@@ -55,32 +42,6 @@ pub struct HistoryQuery {
     /// The largest number of entries: 100 by default, 1000 at most.
     #[serde(default = "usual_limit")]
     pub limit: u32,
-}
-
-impl NewEntry {
-    /// An event with its sentence. `by` is the actor and the reason.
-    pub fn new(at: Moment, by: Option<(&str, &str)>, text: &str, event: &HistoryEvent) -> Self {
-        Self {
-            at,
-            kind: event.into(),
-            by: by.map(|(actor, reason)| (actor.to_owned(), reason.to_owned())),
-            detail: event.detail(text),
-        }
-    }
-
-    /// The entry as it is read back.
-    pub fn numbered(&self, service: &str, id: u64) -> HistoryEntry {
-        let (actor, reason) = self.by.clone().unzip();
-        HistoryEntry {
-            id,
-            at: self.at,
-            service: service.to_owned(),
-            kind: self.kind.name().to_owned(),
-            actor,
-            reason,
-            detail: self.detail.clone(),
-        }
-    }
 }
 
 impl Store {
