@@ -9,7 +9,7 @@ use anyhow::{Context, Result};
 use ombre_plan::json::{Structure, StructureReader};
 use ombre_plan::outcomes::{
     Batch, Content, Ending, Fingerprint, Latency, Outcome, OutcomeDetails, Payload, SampledBody,
-    Sampler, Shape, sample_of,
+    Sampler, Shape, TallyKind,
 };
 use ombre_tests::controller::Controller;
 use ombre_tests::simulated::SimulatedEnvoy;
@@ -218,10 +218,19 @@ impl Traffic {
             minted: false,
             shape: (ending == Ending::Ok).then(|| Shape::new(content, false, bytes)),
         };
-        batch.add_detailed(("shop", version(is_candidate), 0), &outcome, details);
+        batch.add_detailed(
+            TallyKind::Requests,
+            ("shop", version(is_candidate), 0),
+            &outcome,
+            details,
+        );
         outcome.route = self.sampler.label("api", ending);
-        let sample = sample_of(version(is_candidate));
-        batch.add_detailed(("shop", &sample, 0), &outcome, details);
+        batch.add_detailed(
+            TallyKind::Sample,
+            ("shop", version(is_candidate), 0),
+            &outcome,
+            details,
+        );
     }
 
     fn add_body(&mut self, batch: &mut Batch, endpoint: u64) {

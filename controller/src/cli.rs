@@ -54,7 +54,7 @@ mod why;
 use std::env;
 use std::io::{self, Write};
 
-use clap::{CommandFactory, FromArgMatches, Parser};
+use clap::{ArgMatches, CommandFactory, FromArgMatches, Parser};
 use ombre_release::machine::Command;
 use ombre_runtime::terminal::is_invisible;
 
@@ -110,7 +110,7 @@ pub fn main() -> Ended {
         false => help::grouped(command()),
     };
     let matches = without_empty_variables(command).try_get_matches();
-    let cli = match matches.and_then(|it| Cli::from_arg_matches(&it)) {
+    let cli = match matches.and_then(|it| Cli::read(&it)) {
         Ok(cli) => cli,
         Err(error) => return refuse(&hints::with_hint(error)),
     };
@@ -268,6 +268,16 @@ enum Subcommand {
 
 impl Cli {
     /// Runs the subcommand.
+    fn read(matches: &ArgMatches) -> Result<Self, clap::Error> {
+        let mut cli = Self::from_arg_matches(matches)?;
+        if let (Subcommand::Assign(args), Some((_, own))) =
+            (&mut cli.subcommand, matches.subcommand())
+        {
+            args.controller_source = own.value_source("controller");
+        }
+        Ok(cli)
+    }
+
     fn run(self) -> anyhow::Result<Ended> {
         let output = self.output;
         let done = match self.subcommand {

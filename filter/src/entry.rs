@@ -6,12 +6,16 @@ mod deprecation;
 use std::iter;
 
 use ombre_plan::headers::HeaderMap;
-use ombre_plan::page;
+use ombre_plan::page::{self, Pin};
 use ombre_plan::routing::Routing;
 
 use crate::config::{EntryConfig, Token};
 use crate::host::{HttpResponse, HttpStream};
 use crate::request_table::RequestTable;
+
+/// Among the headers of a response, these names stand for a `set-cookie` with a pin. No header has such a name.
+const PIN: &str = ":pin";
+const PIN_IF_UNCACHED: &str = ":pin-if-uncached";
 
 /// How a listener and its filter share the work.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -96,6 +100,14 @@ impl ResponseHeaders {
         }
     }
 
+    pub(crate) fn push_pin(&mut self, pin: Pin, cookie: &[u8]) {
+        let name = match pin {
+            Pin::Required => PIN,
+            Pin::IfUncached => PIN_IF_UNCACHED,
+        };
+        self.push(name, cookie);
+    }
+
     fn iter(&self) -> impl Iterator<Item = (&[u8], &[u8])> {
         let mut rest = self.0.as_slice();
         let mut next = move || {
@@ -114,8 +126,11 @@ impl ResponseHeaders {
     fn write(&self, host: &impl HttpResponse, head: &mut Vec<u8>) {
         for (name, value) in self.iter() {
             match name.starts_with(b"x-ombre-") {
-                true if page::is_pin(name) => write_pin(host, head, name, value),
                 true => host.set_response_header(name, value),
+                false if name == PIN.as_bytes() => write_pin(host, head, Pin::Required, value),
+                false if name == PIN_IF_UNCACHED.as_bytes() => {
+                    write_pin(host, head, Pin::IfUncached, value)
+                }
                 false if (name, value) == (b"cache-control", b"no-store") => {
                     forbid_storing(host, head)
                 }
@@ -150,8 +165,8 @@ fn forbid_sharing(host: &impl HttpResponse, head: &mut Vec<u8>) {
 }
 
 #[inline(never)]
-fn write_pin(host: &impl HttpResponse, head: &mut Vec<u8>, edit: &[u8], cookie: &[u8]) {
-    if page::sets_pin(edit, read(host, head)) {
+fn write_pin(host: &impl HttpResponse, head: &mut Vec<u8>, pin: Pin, cookie: &[u8]) {
+    if page::sets_pin(pin, read(host, head)) {
         host.add_response_header(b"set-cookie", cookie);
     }
 }

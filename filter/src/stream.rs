@@ -3,15 +3,13 @@
 
 use ombre_plan::active::{PlanSnapshot, Scratch};
 use ombre_plan::headers::HeaderMap;
-use ombre_plan::life_cycle::{RESPONSE_PREFIX, UPSTREAM_PATH};
 use ombre_plan::monitoring::FlowId;
 use ombre_plan::outcomes::{CountedRequest, Handshake};
-use ombre_plan::page;
 use ombre_plan::protection::{Passage, Protection};
 use ombre_plan::routing::{MARKED_SUFFIX, ROUTE_HEADER, Routing, route_value, specifier_value};
 use ombre_plan::targeting::Client;
 use ombre_plan::trace::TraceWriter;
-use ombre_plan::verdict::{Edit, Refusal, Routed, Verdict};
+use ombre_plan::verdict::{Edit, HeaderEdit, Refusal, Routed, Verdict};
 
 use crate::config::Token;
 use crate::entry::{Form, ResponseHeaders};
@@ -303,66 +301,69 @@ struct Writer<'w, H> {
 impl<H: HttpStream> Writer<'_, H> {
     fn write(&mut self, routed: &mut Routed<'_>) -> Edited {
         let (service, mut edited) = (routed.service(), Edited::Headers);
-        routed.write_conditional(|edit| {
-            if let Some(trace) = &mut self.trace {
-                trace.header(edit);
-            }
-            match edit {
-                Edit::Set("x-ombre-cluster", cluster) if self.fallback == Some(cluster) => {}
-                Edit::Set(UPSTREAM_PATH, target) if self.form.routing() == Routing::Match => {
-                    // Envoy keeps the query.
-                    let path = target.split(|byte| *byte == b'?').next();
-                    self.host.set_upstream_path(path.unwrap_or(target));
-                }
-                Edit::Set(UPSTREAM_PATH, target) => {
-                    edited = Edited::Destination;
-                    self.set(service, ":path", target);
-                }
-                Edit::Set(name, value) => {
-                    if DESTINATION.contains(&name) {
-                        edited = Edited::Destination;
-                    }
-                    self.set(service, name, value);
-                }
-                Edit::Remove(name) => self.host.remove_request_header(name),
-            }
-        });
+        routed.edits(|edit| edited = edited.max(self.apply(service, edit)));
         edited
     }
 
     #[inline(never)] // Every edit of a plan calls it.
-    fn set(&mut self, service: &str, name: &str, value: &[u8]) {
-        match (self.form, name.strip_prefix("x-ombre-")) {
-            _ if page::is_pin(name.as_bytes()) => self.response.push(name, value),
-            _ if let Some(name) = name.strip_prefix(RESPONSE_PREFIX) => {
-                self.response.push(name, value)
+    fn apply(&mut self, service: &str, edit: Edit<'_>) -> Edited {
+        if let Some(trace) = &mut self.trace {
+            trace.header(edit.into());
+        }
+        let is_listener = *self.form == Form::Listener;
+        match edit {
+            Edit::Cluster(cluster) if self.fallback == Some(cluster) => {}
+            Edit::Cluster(cluster) => {
+                self.set_cluster(service, cluster);
+                return Edited::Destination;
             }
+            Edit::UpstreamPath(target) if !is_listener => {
+                // Envoy keeps the query.
+                let path = target.split(|byte| *byte == b'?').next();
+                self.host.set_upstream_path(path.unwrap_or(target));
+            }
+            Edit::Path(target) | Edit::UpstreamPath(target) => {
+                self.host.set_request_header(":path", target);
+                return Edited::Destination;
+            }
+            Edit::Pin(pin, cookie) => self.response.push_pin(pin, cookie),
+            Edit::Response(name, value) => self.response.push(name.get(), value),
             // A route can add to the application's cache headers, but not replace them.
-            (_, Some(name @ "cache-control")) if value == b"no-store" => {
-                self.response.push(name, value);
+            Edit::NoStore => self.response.push("cache-control", b"no-store"),
+            // The listener copies the others from the request to the response.
+            _ if is_listener => self.edit_request(edit),
+            Edit::Cookie(cookie) => self.response.push("set-cookie", cookie),
+            Edit::Vary(names) => self.response.push("vary", names),
+            Edit::Private => self.response.push("cache-control", b"private"),
+            Edit::Decision(line) => {
+                self.response.push("x-ombre-decision", line);
+                self.edit_request(edit);
             }
-            (Form::Listener, _) => self.host.set_request_header(name, value),
-            (Form::Match(Token(secret)), Some("cluster")) => {
+            Edit::Set(..) | Edit::Remove(_) => self.edit_request(edit),
+        }
+        Edited::Headers
+    }
+
+    fn edit_request(&self, edit: Edit<'_>) {
+        match edit.into() {
+            HeaderEdit::Set(name, value) => self.host.set_request_header(name, value),
+            HeaderEdit::Remove(name) => self.host.remove_request_header(name),
+        }
+    }
+
+    fn set_cluster(&mut self, service: &str, cluster: &[u8]) {
+        match self.form {
+            Form::Listener => self.edit_request(Edit::Cluster(cluster)),
+            Form::Match(Token(secret)) => {
                 let rule = str::from_utf8(self.rule)
                     .ok()
                     .filter(|rule| !rule.is_empty());
-                self.set_route(&route_value(secret, rule.unwrap_or(service), ""), value);
+                self.set_route(&route_value(secret, rule.unwrap_or(service), ""), cluster);
             }
-            (Form::Specifier(Token(secret)), Some("cluster")) if self.has_api_mark => {
-                self.set_route(&[secret, MARKED_SUFFIX, "/"], value);
+            Form::Specifier(Token(secret)) if self.has_api_mark => {
+                self.set_route(&[secret, MARKED_SUFFIX, "/"], cluster);
             }
-            (Form::Specifier(Token(secret)), Some("cluster")) => {
-                self.set_route(&specifier_value(secret, ""), value);
-            }
-            (_, Some(name @ ("set-cookie" | "vary" | "cache-control"))) => {
-                self.response.push(name, value);
-            }
-            (_, own) => {
-                if own == Some("decision") {
-                    self.response.push(name, value);
-                }
-                self.host.set_request_header(name, value);
-            }
+            Form::Specifier(Token(secret)) => self.set_route(&specifier_value(secret, ""), cluster),
         }
     }
 

@@ -31,6 +31,8 @@ pub struct Scenario {
     pub cap: Option<u8>,
     /// The seconds at which the trace keeps the status of all releases.
     pub snapshots: Vec<u64>,
+    /// Whether the trace keeps what `ombre record` would write.
+    pub is_recorded: bool,
 }
 
 /// How the policy of every service differs from the one that `ombre init --canary` writes.

@@ -24,6 +24,8 @@ pub struct Trace {
     pub history: Vec<HistoryEntry>,
     /// The status of all releases at the seconds that the scenario names.
     pub snapshots: BTreeMap<u64, Arc<ReleaseSnapshot>>,
+    /// The lines of `ombre record`, if the scenario asks for them.
+    pub recording: Vec<String>,
     /// The name of each alert in that history.
     pub alerts: Vec<String>,
     /// The second of each revision of the policy document.

@@ -15,8 +15,10 @@ use ombre_plan::document::Kind;
 use ombre_plan::outcomes::Report;
 use ombre_plan::protection::RescuePair;
 use ombre_release::duration::{Millis, Moment};
+use ombre_runtime::event_bus::BusEvent;
 use ombre_runtime::http_clients;
 use ombre_store::{Change, HistoryQuery, Store};
+use tokio::sync::broadcast::Receiver;
 
 use super::application::Response;
 use super::clients::{Client, Clients, Request};
@@ -54,6 +56,8 @@ struct World<'s> {
     now: u64,
     next_tick: u64,
     peers: Peers,
+    recorder: Option<Receiver<Arc<BusEvent>>>,
+    recording: Vec<String>,
 }
 
 /// The models of one service.
@@ -136,6 +140,14 @@ impl<'s> World<'s> {
         Self {
             scenario,
             collector: connect(scenario, &peers, &controller, &inbox),
+            recorder: scenario
+                .is_recorded
+                .then(|| controller.handle.events.subscribe_recording()),
+            recording: Vec::from_iter(
+                scenario
+                    .is_recorded
+                    .then(|| controller.handle.first_line().data.to_string()),
+            ),
             controller,
             inbox,
             backups: tempfile::tempdir().unwrap(),
@@ -203,6 +215,9 @@ impl<'s> World<'s> {
             self.begin_second(is_running).await;
         }
         self.send_requests();
+        while let Some(line) = self.recorder.as_mut().and_then(|it| it.try_recv().ok()) {
+            self.recording.push(line.data.to_string());
+        }
         self.now += STEP_MS;
         self.controller.pass(Millis::new(STEP_MS));
     }
@@ -405,6 +420,7 @@ impl<'s> World<'s> {
         let compiled = self.controller.engine.compiled().unwrap();
         let mut trace = Trace {
             revisions: self.revisions,
+            recording: self.recording,
             snapshots: self.snapshots,
             health: self
                 .controller

@@ -11,7 +11,7 @@ use anyhow::{Context, Result, ensure};
 use axum::body::to_bytes;
 use axum::http::{Request, StatusCode};
 use ombre_plan::outcomes::{
-    Batch, Ending, Fingerprint, Latency, Outcome, Report, ReportHead, Sampler, sample_of,
+    Batch, Ending, Fingerprint, Latency, Outcome, Report, ReportHead, Sampler, TallyKind,
 };
 use opentelemetry_proto::tonic::collector::metrics::v1::metrics_service_client::MetricsServiceClient;
 use tokio::task::JoinHandle;
@@ -140,8 +140,9 @@ fn requests(services: Vec<String>, rate: u64) -> impl FnMut() -> Batch {
                 let path = PATHS.get(random as usize % PATHS.len()).unwrap_or(&"/");
                 sampler.locate(b"GET", path.as_bytes(), false);
                 let route = sampler.label(outcome.route, outcome.ending);
-                batch.add(
-                    (service, &sample_of(version), 0),
+                batch.add_as(
+                    TallyKind::Sample,
+                    (service, version, 0),
                     &Outcome { route, ..outcome },
                 );
             }

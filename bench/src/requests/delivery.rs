@@ -19,7 +19,7 @@ use ombre_language::policy::SlotTables;
 use ombre_plan::decisions::DecisionTable;
 use ombre_plan::document::{Kind, Revision, seal};
 use ombre_plan::experiments::UnitKey;
-use ombre_plan::outcomes::{Ending, Report, sample_of};
+use ombre_plan::outcomes::{Ending, Report};
 use ombre_tests::process::{Group, Process};
 
 use super::load::read;
@@ -42,7 +42,6 @@ impl Successes {
         let outcomes = report
             .batch
             .service("shop")
-            .filter(|(version, ..)| !version.ends_with(&sample_of("")))
             .flat_map(|(.., tally)| tally.outcomes());
         for (_, count) in outcomes.filter(|(outcome, _)| outcome.ending == Ending::Ok) {
             self.0.fetch_add(count, Ordering::Relaxed);

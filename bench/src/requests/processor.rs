@@ -21,7 +21,7 @@ use envoy_types::pb::envoy::service::ext_proc::v3::{
 use futures_util::stream::{Once, once};
 use ombre_plan::active::ActivePlan;
 use ombre_plan::headers::HeaderMap;
-use ombre_plan::verdict::{Edit, Verdict};
+use ombre_plan::verdict::{HeaderEdit, Verdict};
 use ombre_tests::ports::Port;
 use ombre_tests::process::{Group, Process};
 use tokio::runtime;
@@ -99,7 +99,7 @@ impl Processor {
                 // The cluster is set only where it differs from the listener's.
                 let mut rerouted = false;
                 routed.write(|edit| {
-                    rerouted |= matches!(edit, Edit::Set("x-ombre-cluster", _));
+                    rerouted |= matches!(edit, HeaderEdit::Set("x-ombre-cluster", _));
                     perform(edit, mutation);
                 });
                 response.clear_route_cache = rerouted;
@@ -117,9 +117,9 @@ impl Processor {
     }
 }
 
-fn perform(edit: Edit<'_>, mutation: &mut HeaderMutation) {
+fn perform(edit: HeaderEdit<'_>, mutation: &mut HeaderMutation) {
     match edit {
-        Edit::Set(name, value) => mutation.set_headers.push(HeaderValueOption {
+        HeaderEdit::Set(name, value) => mutation.set_headers.push(HeaderValueOption {
             header: Some(HeaderValue {
                 key: name.to_owned(),
                 raw_value: value.to_vec(),
@@ -128,6 +128,6 @@ fn perform(edit: Edit<'_>, mutation: &mut HeaderMutation) {
             append_action: HeaderAppendAction::OverwriteIfExistsOrAdd.into(),
             ..HeaderValueOption::default()
         }),
-        Edit::Remove(name) => mutation.remove_headers.push(name.to_owned()),
+        HeaderEdit::Remove(name) => mutation.remove_headers.push(name.to_owned()),
     }
 }

@@ -8,8 +8,8 @@ pub mod source;
 pub mod watch;
 
 use std::fs::{self, File, Metadata};
-use std::io::{Read, Write};
-use std::os::unix::fs::{MetadataExt, OpenOptionsExt, fchown};
+use std::io::Read;
+use std::os::unix::fs::{MetadataExt, fchown};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, anyhow, ensure};
@@ -84,29 +84,20 @@ impl NewFile {
         fs::read(&self.path).is_ok_and(|bytes| bytes == self.bytes)
     }
 
-    /// By a rename, which Envoy and the controller watch for, and which never shows half a file.
     fn write(&self) -> std::io::Result<()> {
         let path = self
             .path
             .canonicalize()
             .unwrap_or_else(|_| self.path.clone());
         path.parent().map_or(Ok(()), fs::create_dir_all)?;
-        let temporary = path.with_file_name(format!(".ombre-init-{}", std::process::id()));
-        let mode = if self.model.is_some() { 0o600 } else { 0o666 };
-        let mut file = File::options()
-            .write(true)
-            .create_new(true)
-            .mode(mode)
-            .open(&temporary)?;
-        let written = file.write_all(&self.bytes).and_then(|()| {
-            if let Some(model) = &self.model {
-                // Only root may give a file away, and others only to their own groups.
-                let _ = fchown(&file, Some(model.uid()), Some(model.gid()))
-                    .or_else(|_| fchown(&file, None, Some(model.gid())));
-                file.set_permissions(model.permissions())?;
-            }
-            file.sync_all().and_then(|()| fs::rename(&temporary, &path))
-        });
-        written.inspect_err(|_| drop(fs::remove_file(&temporary)))
+        let Some(model) = &self.model else {
+            return ombre_disk::replace(&path, &self.bytes, ombre_disk::ORDINARY, |_| Ok(()));
+        };
+        ombre_disk::replace(&path, &self.bytes, ombre_disk::PRIVATE, |file| {
+            // Only root may give a file away, and others only to their own groups.
+            let _ = fchown(file, Some(model.uid()), Some(model.gid()))
+                .or_else(|_| fchown(file, None, Some(model.gid())));
+            file.set_permissions(model.permissions())
+        })
     }
 }

@@ -12,7 +12,7 @@ use ombre_plan::active::ActivePlan;
 use ombre_plan::document::Kind;
 use ombre_plan::headers::HeaderMap;
 use ombre_plan::share::Share;
-use ombre_plan::verdict::{Edit, Verdict};
+use ombre_plan::verdict::{HeaderEdit, Verdict};
 use ombre_release::fleet::Attempt;
 use ombre_release::machine::{MovedBy, ReleaseDecision};
 use ombre_runtime::clock::wall;
@@ -149,7 +149,7 @@ fn clusters(filter: &mut ActivePlan, path: &str) -> Vec<String> {
         let mut cluster = "none".to_owned();
         if let Verdict::Route(mut routed) = filter.decide(HeaderMap::new(&headers), || [0; 16]) {
             routed.write(|edit| {
-                if let Edit::Set("x-ombre-cluster", value) = edit {
+                if let HeaderEdit::Set("x-ombre-cluster", value) = edit {
                     cluster = String::from_utf8_lossy(value).into_owned();
                 }
             });

@@ -8,6 +8,7 @@ mod probes;
 mod promotion;
 mod request;
 mod roll;
+mod runners;
 mod stable;
 mod takeover;
 
@@ -32,6 +33,7 @@ use super::{CommandError, Engine, ForeignPeer, Handle, Message};
 pub use checks::behind;
 pub use jobs::AuthorizedCancel;
 pub use request::{AuthorizedRequest, BuildError, Intent, Interruption, JobOptions, Wait};
+pub(super) use runners::Jobs;
 pub(super) use stable::StableSlot;
 pub use stable::moved_with;
 
@@ -57,14 +59,14 @@ impl Engine {
         signed: &AuthorizedRequest,
     ) -> Result<Option<String>, BuildError> {
         let (service, applicant) = (&signed.service, signed.applicant());
-        self.heartbeats.hear(service, applicant.id, self.now());
+        self.jobs.heartbeats.hear(service, applicant.id, self.now());
         if signed.intent == Intent::Heartbeat {
             self.report(signed, Event::Heard(applicant.id)).await?;
             self.report(signed, Event::Follow(applicant)).await?;
             return Ok(None);
         }
         if let (Intent::Plain, Some(build)) = (&signed.intent, applicant.build) {
-            self.heartbeats.hear(service, build, self.now());
+            self.jobs.heartbeats.hear(service, build, self.now());
         }
         let answer = self.apply_build(signed).await;
         self.note_attempt(signed, &answer).await?;
@@ -101,7 +103,8 @@ impl Engine {
                 let expires = self.clock.wall().after(*timeout);
                 let token = SmokeToken::new(*hash, expires.unix_millis());
                 self.report(signed, Event::Test(id, token)).await?;
-                let revision = self.revision_with_token(service, *hash);
+                let newest = self.publisher.status().active.map(|it| it.revision);
+                let revision = self.jobs.revision_with_token(service, *hash, newest);
                 self.check_token_is_known(revision)?;
             }
             _ => return self.command_slots(signed).await,

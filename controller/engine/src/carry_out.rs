@@ -78,10 +78,8 @@ impl Engine {
         // A sync log stops being applied before writes are let in again.
         for proposal in &stored {
             let stops = |action: &Action| matches!(action, Action::StopDrain { .. });
-            if proposal.actions.iter().any(stops)
-                && let Some(runtime) = self.runtimes.get_mut(&proposal.service)
-            {
-                runtime.stop_applier().await;
+            if proposal.actions.iter().any(stops) {
+                self.sync_logs.stop_drain(&proposal.service).await;
             }
         }
         let publishes = |action: &Action| matches!(action, Action::Publish(_));
@@ -161,7 +159,8 @@ impl Engine {
         }
         let kept = changes.clone();
         let mut written = match self
-            .write_store(move |store| store.save_releases(&kept))
+            .store
+            .write_async(move |store| store.save_releases(&kept))
             .await
         {
             Ok(written) => written.into_iter(),
@@ -239,7 +238,9 @@ impl Engine {
         });
         for (record, entries) in late.collect::<Vec<_>>() {
             let service = record.service.clone();
-            let stored = self.write_store(move |store| store.save_release(&record, &entries));
+            let stored = self
+                .store
+                .write_async(move |store| store.save_release(&record, &entries));
             if stored.await.is_ok()
                 && let Some(runtime) = self.runtimes.get_mut(&service)
             {
@@ -297,7 +298,13 @@ impl Engine {
             Action::StartDrain {
                 decision_id,
                 freeze_seq,
-            } => self.start_drain(service, *decision_id, *freeze_seq).await,
+            } => {
+                // This stops the replication to the stable version.
+                self.replicate().await;
+                self.sync_logs
+                    .start_drain(service, *decision_id, *freeze_seq)
+                    .await;
+            }
             // Stopped, published and forgotten together with the others of the tick.
             Action::StopDrain { .. }
             | Action::Publish(_)

@@ -109,7 +109,9 @@ impl Engine {
             return Err(CommandError::NoRelease(service.to_owned()));
         }
         if let Some(key) = request.key.clone() {
-            let earlier = self.read_store(move |store| store.carried_out(EntryKind::Command, &key));
+            let earlier = self
+                .store
+                .read_async(move |store| store.carried_out(EntryKind::Command, &key));
             if let Some(at) = earlier
                 .await
                 .map_err(|error| CommandError::Store(error.0))?
@@ -141,7 +143,7 @@ impl Engine {
             Err(error) => info!(%service, ?command, %actor, %reason, %error, "command refused"),
         }
         if done.is_ok() && gives_up {
-            self.give_up(service).await;
+            self.sync_logs.discard(service).await;
         }
         done
     }

@@ -17,7 +17,7 @@ use super::Engine;
 impl Engine {
     /// Expects the Envoys that served when the last run ended.
     pub(super) async fn expect_envoys(&mut self) {
-        let known = self.read_store(|store| store.serving_envoys()).await;
+        let known = self.store.read_async(|store| store.serving_envoys()).await;
         let known = known.unwrap_or_default();
         self.envoys.expect(&known, Instant::now());
         self.serving = known.into_iter().collect();
@@ -60,7 +60,9 @@ impl Engine {
             return;
         }
         let rows: Vec<EnvoyName> = serving.iter().cloned().collect();
-        let stored = self.write_store(move |store| store.save_serving_envoys(&rows));
+        let stored = self
+            .store
+            .write_async(move |store| store.save_serving_envoys(&rows));
         if stored.await.is_ok() {
             self.serving = serving;
         }

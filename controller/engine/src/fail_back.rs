@@ -1,13 +1,9 @@
 //! What a fail-back waits for: every Envoy refuses writes, those that were under way have ended, the sync log is
 //! applied, and every Envoy is prepared for the switch.
 
-use ombre_language::policy::SyncTarget;
 use ombre_release::machine::{DecisionId, Event, PhaseName, WriteOwner};
-use tracing::{info, warn};
 
-use super::runtime::Drain;
-use super::sync_log_applier::SyncLogApplier;
-use super::{Engine, Message};
+use super::Engine;
 
 impl Engine {
     /// Continues the fail-backs whose last decision every Envoy has confirmed.
@@ -57,7 +53,11 @@ impl Engine {
             return;
         }
         let log = service.to_owned();
-        if let Ok(freeze_seq) = self.read_store(move |store| store.log_top(&log)).await {
+        if let Ok(freeze_seq) = self
+            .store
+            .read_async(move |store| store.log_top(&log))
+            .await
+        {
             let event = Event::Frozen {
                 decision_id,
                 freeze_seq,
@@ -91,21 +91,14 @@ impl Engine {
             },
             None => Event::DrainFailed { decision_id },
         };
-        let drain = self
-            .runtimes
-            .get_mut(service)
-            .and_then(|it| it.drain.as_mut());
-        if let Some(drain) = drain.filter(|it| it.decision_id == decision_id) {
-            drain.ended = Some(event.clone());
-        }
+        self.sync_logs.note_end(service, decision_id, &event);
         self.step(service, event).await;
     }
 
     /// Repeats an end that could not be stored, and applies what no rollback waits for.
     pub(super) async fn continue_sync_logs(&mut self) {
         for service in self.in_phase(&[PhaseName::Draining]) {
-            let drain = self.runtimes.get(&service).and_then(|it| it.drain.as_ref());
-            if let Some(event) = drain.and_then(|it| it.ended.clone()) {
+            if let Some(event) = self.sync_logs.end_of_drain(&service) {
                 self.step(&service, event).await;
             }
         }
@@ -120,65 +113,13 @@ impl Engine {
         })
     }
 
-    /// Gives up what waits in a sync log, as a person commanded.
-    pub(super) async fn give_up(&mut self, service: &str) {
-        let Some(target) = self.drain_target(service) else {
-            return;
-        };
-        let given_up = self.write_store(move |store| {
-            store.advance(
-                &target.service,
-                target.version.as_deref(),
-                store.log_top(&target.service)?,
-            )
-        });
-        if let Err(error) = given_up.await {
-            warn!(%service, %error, "cannot discard the sync log: its writes will still be applied");
+    /// Brings the stores up to date that no rollback is draining.
+    pub(super) async fn replicate(&mut self) {
+        if let Some(compiled) = self.compiled() {
+            self.sync_logs
+                .replicate(&compiled.policy, &self.fleet)
+                .await;
+            *self.handle.late_stores.write() = self.sync_logs.late();
         }
-    }
-
-    /// Applies the sync log of a fail-back, unless that runs already.
-    pub(super) async fn start_drain(
-        &mut self,
-        service: &str,
-        decision_id: DecisionId,
-        freeze_seq: u64,
-    ) {
-        // This stops the replication to the stable version.
-        self.replicate().await;
-        let (Some(target), Some(runtime)) =
-            (self.drain_target(service), self.runtimes.get_mut(service))
-        else {
-            return;
-        };
-        if runtime
-            .drain
-            .as_ref()
-            .is_some_and(|it| it.decision_id == decision_id)
-        {
-            return;
-        }
-        runtime.stop_applier().await;
-        info!(%service, until = freeze_seq, "applying the sync log");
-        let outbox = self.outbox.clone();
-        let service = service.to_owned();
-        let on_end = async move |result: Result<u64, String>| {
-            drop(
-                outbox
-                    .send(Message::Drained(service, decision_id, result.ok()))
-                    .await,
-            )
-        };
-        let applier = SyncLogApplier::start(target, freeze_seq, &self.client, &self.store, on_end);
-        runtime.drain = Some(Drain {
-            decision_id,
-            applier,
-            ended: None,
-        });
-    }
-
-    /// An edit of the policy waits for the rollback, which keeps the target of its own release meanwhile.
-    fn drain_target(&self, service: &str) -> Option<SyncTarget> {
-        self.runtimes.get(service)?.sync_target.clone()
     }
 }

@@ -21,7 +21,6 @@ mod reconcile;
 pub mod recording;
 pub mod release_log;
 mod release_metrics;
-mod replication;
 mod runtime;
 mod sampler;
 pub mod series;
@@ -29,6 +28,7 @@ pub mod simulation;
 mod snapshot;
 mod start;
 mod sync_log_applier;
+mod sync_logs;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
 mod tick;
@@ -45,22 +45,17 @@ use ombre_evidence::collector::{self, Collected, SourceStatus};
 use ombre_evidence::guardrails::{GuardrailStore, Guardrails};
 use ombre_evidence::serving_clusters;
 use ombre_evidence::statistics::ClusterSamples;
-use ombre_language::policy::SyncTarget;
-use ombre_plan::document::Revision;
-use ombre_plan::token::TokenHash;
 use ombre_release::duration::Moment;
 use ombre_release::evidence::EndpointTable;
 use ombre_release::fleet::Fleet;
-use ombre_release::jobs::Heartbeats;
 use ombre_release::machine::{CommandRequest, DecisionId};
 use ombre_runtime::clock::Clock;
 use ombre_runtime::event_bus::BusEvent;
 use ombre_runtime::http_clients::Clients;
 use ombre_runtime::metrics::Metrics;
 use ombre_runtime::store::Role;
-use ombre_runtime::store::access::{StoreAccess, StoreUnavailable};
-use ombre_store::{EnvoyName, Store, StoreError};
-use reqwest::Client;
+use ombre_runtime::store::access::StoreAccess;
+use ombre_store::EnvoyName;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep, sleep_until};
 
@@ -139,7 +134,6 @@ pub struct Engine {
     store: Arc<StoreAccess>,
     metrics: Arc<Metrics>,
     clock: Clock,
-    client: Client,
     guardrails: Guardrails,
     gates: Gates,
     sampler: Sampler,
@@ -147,12 +141,8 @@ pub struct Engine {
     /// What is known of each release beside what is stored.
     runtimes: BTreeMap<String, Runtime>,
     stable_slots: BTreeMap<String, builds::StableSlot>,
-    replicas: BTreeMap<SyncTarget, replication::Replica>,
-    heartbeats: Heartbeats,
-    /// By service, the job that SIGTERM has ended, until it is known where its users are better off.
-    terminated: BTreeMap<String, AuthorizedRequest>,
-    /// By service, the first revision with the token of its last smoke test.
-    smoke_revisions: BTreeMap<String, (TokenHash, Option<Revision>)>,
+    sync_logs: sync_logs::SyncLogs,
+    jobs: builds::Jobs,
     started: Moment,
     clusters: ClusterSamples,
     traffic: ClusterTraffic,
@@ -233,7 +223,7 @@ impl Engine {
                     next = self.request_samples().unwrap_or(next);
                 }
             }
-            self.heartbeats.observe(self.now());
+            self.jobs.heartbeats.observe(self.now());
             if !is_published {
                 self.publish_snapshot();
             }
@@ -243,9 +233,7 @@ impl Engine {
         *self.handle.monitors.write() = health::Monitors::default();
         self.handle.late_stores.write().clear();
         *self.handle.lag.write() = lag::Lag::default();
-        for runtime in self.runtimes.values_mut() {
-            runtime.stop_applier().await;
-        }
+        self.sync_logs.stop().await;
     }
 
     /// Handles a message. After samples it returns the time until the next ones are due.
@@ -294,22 +282,6 @@ impl Engine {
             }
         }
         None
-    }
-
-    /// Reads from the store off the async threads.
-    async fn read_store<T: Send + 'static>(
-        &self,
-        work: impl FnOnce(&Store) -> Result<T, StoreError> + Send + 'static,
-    ) -> Result<T, StoreUnavailable> {
-        self.store.run(|store| store.read(work)).await
-    }
-
-    /// Writes to the store off the async threads.
-    async fn write_store<T: Send + 'static>(
-        &self,
-        work: impl FnOnce(&Store) -> Result<T, StoreError> + Send + 'static,
-    ) -> Result<T, StoreUnavailable> {
-        self.store.run(|store| store.write(work)).await
     }
 
     fn now(&self) -> Moment {

@@ -12,9 +12,11 @@ use ombre_release::duration::Millis;
 use ombre_release::fleet::{Circumstances, Fleet, Proposal};
 use ombre_release::machine::{Event, Jitter, Outside};
 use ombre_status::LastMove;
-use ombre_store::{Backlog, OverrideEntry, StoredRelease};
-use tracing::{info, warn};
+use ombre_store::{OverrideEntry, StoredRelease};
+use serde_json::json;
+use tracing::warn;
 
+use super::recording::{Input, Line};
 use super::runtime::Runtime;
 use super::tick::jitter;
 use super::{Engine, confirmations};
@@ -57,16 +59,16 @@ impl Engine {
         let now = self.now();
         self.handle.monitors.write().follow(&active.compiled, now);
         self.follow_stable_slots(&active.compiled);
-        self.forget_runtimes().await;
+        self.sync_logs.retain_drains(&self.fleet).await;
         for proposal in &reconciled.proposals {
             self.prepare(proposal).await;
         }
         for target in active.compiled.policy.sync_targets() {
-            if let Some(runtime) = self.runtimes.get_mut(&target.service)
+            if self.runtimes.contains_key(&target.service)
                 && target.is_stable
                 && !reconciled.waiting.contains(&target.service)
             {
-                runtime.sync_target = Some(target);
+                self.sync_logs.set_target(target);
             }
         }
         for service in reconciled.waiting.iter().filter(|_| !is_known) {
@@ -94,10 +96,7 @@ impl Engine {
     /// Takes up what is in the store, when that is something else than what is known: a backup was restored, or PostgreSQL
     /// did not say whether it has stored a change.
     pub(super) async fn reload(&mut self) {
-        self.replicas.clear();
-        for runtime in self.runtimes.values_mut() {
-            runtime.stop_applier().await;
-        }
+        self.sync_logs.stop().await;
         let publisher = Arc::clone(&self.publisher);
         let Ok(stored) = self.store.run(move |_| publisher.reload()).await else {
             return;
@@ -158,11 +157,35 @@ impl Engine {
         overrides::blackout(&active.overrides, self.clock.wall()).cloned()
     }
 
+    /// Which build is in which slot is not in the policy, so a simulation has to learn it from the recording.
+    fn record_build(&self, proposal: &Proposal) {
+        let (Some(serial), Some(member)) =
+            (proposal.after.serial, self.fleet.member(&proposal.service))
+        else {
+            return;
+        };
+        self.handle.events.send_recording(|| {
+            let terms = &member.terms;
+            let input = Input::Build {
+                service: proposal.service.clone(),
+                attempt: proposal.attempt.clone(),
+                serial,
+                declared: member.declared().iter().map(ToString::to_string).collect(),
+                is_special: terms.is_urgent || terms.is_rolling || terms.is_return,
+            };
+            json!(Line {
+                at: self.now(),
+                input
+            })
+        });
+    }
+
     /// Gives a release that begins or resumes its working state.
     async fn prepare(&mut self, proposal: &Proposal) {
         let service = proposal.service.clone();
         if proposal.event.is_none() {
-            self.end_sync_log(&service).await;
+            self.record_build(proposal);
+            self.sync_logs.end_release(&service).await;
             let runtime = Runtime::new(None, Vec::new(), self.now());
             self.runtimes.insert(service, runtime);
             return;
@@ -171,7 +194,7 @@ impl Engine {
             return;
         }
         let name = service.clone();
-        let moved = self.read_store(move |store| {
+        let moved = self.store.read_async(move |store| {
             let mut entry = store.last_move_entry(&name)?;
             add_sentences(store, entry.as_mut_slice())?;
             Ok(entry)
@@ -180,37 +203,6 @@ impl Engine {
         if let (Some(runtime), Ok(Some(entry))) = (self.runtimes.get_mut(&service), moved) {
             runtime.metrics.moved = entry.at;
             runtime.last_move = LastMove::of(&entry);
-        }
-    }
-
-    /// Stops the sync logs of releases that the policy does not have any more.
-    async fn forget_runtimes(&mut self) {
-        for (service, runtime) in &mut self.runtimes {
-            if self.fleet.member(service).is_none() && runtime.drain.is_some() {
-                info!(%service, "the rollout was removed from the policy");
-                runtime.stop_applier().await;
-            }
-        }
-    }
-
-    /// Ends the one-way log of a release before another one begins: its versions may be others.
-    async fn end_sync_log(&mut self, service: &str) {
-        if let Some(runtime) = self.runtimes.get_mut(service) {
-            runtime.stop_applier().await;
-        }
-        if self
-            .replicas
-            .keys()
-            .any(|it| it.service == service && it.version.is_some())
-        {
-            return;
-        }
-        self.replicas.retain(|it, _| it.service != service);
-        let name = service.to_owned();
-        if let Ok(Backlog { waiting, .. }) = self.read_store(move |it| it.backlog(&name)).await
-            && waiting > 0
-        {
-            warn!(%service, waiting, "new release started: the previous release's sync log is no longer applied");
         }
     }
 }

@@ -1,18 +1,15 @@
 //! What the loop knows of one release beside what is stored. A restart begins it anew.
 
 use ombre_evidence::samples::ReleaseCounters;
-use ombre_language::policy::SyncTarget;
 use ombre_plan::document::Revision;
 use ombre_release::breaker::Circuit;
 use ombre_release::duration::{Millis, Moment};
-use ombre_release::fleet::{Attempt, Member, Samples};
-use ombre_release::machine::{DecisionId, Event};
+use ombre_release::fleet::{Attempt, Member, Tick};
 use ombre_release::samples::Ending;
 use ombre_status::LastMove;
 use ombre_store::NewEntry;
 
 use super::release_metrics::ReleaseMetrics;
-use super::sync_log_applier::SyncLogApplier;
 
 /// Filters report only the requests that an open breaker has diverted, not that it has closed.
 const OPEN_WITHOUT_NEWS: Millis = Millis::from_secs(3);
@@ -32,26 +29,16 @@ pub(super) struct Runtime {
     pub(super) confirmed: Option<Moment>,
     /// History that could not be stored with what it is about.
     pub(super) unwritten: Vec<NewEntry>,
-    /// Where a rollback applies the sync log.
-    pub(super) sync_target: Option<SyncTarget>,
-    /// The drain that is running, or ran last.
-    pub(super) drain: Option<Drain>,
     /// When an override last held its promotion.
     pub(super) overridden: Moment,
     /// When a filter last reported that its local breaker is open.
     pub(super) short_circuited: Option<Moment>,
+    /// A caller that has begun to fail since its candidate got users.
+    pub(super) failing_caller: Option<String>,
     /// What it did last.
     pub(super) last_move: LastMove,
     /// Counted since the start.
     pub(super) metrics: ReleaseMetrics,
-}
-
-/// A rollback that applies the sync log.
-pub(super) struct Drain {
-    pub(super) decision_id: DecisionId,
-    pub(super) applier: SyncLogApplier,
-    /// The event of its end, once it has ended.
-    pub(super) ended: Option<Event>,
 }
 
 impl Runtime {
@@ -67,7 +54,7 @@ impl Runtime {
         }
     }
 
-    pub(super) fn note_short_circuits(&mut self, service: &str, samples: &Samples, now: Moment) {
+    pub(super) fn note_short_circuits(&mut self, service: &str, samples: &Tick, now: Moment) {
         let mut rows = samples
             .outcomes
             .get(service)
@@ -89,12 +76,5 @@ impl Runtime {
         } else {
             Circuit::Closed
         })
-    }
-
-    /// Stops applying the sync log, and waits until no entry is in flight.
-    pub(super) async fn stop_applier(&mut self) {
-        if let Some(drain) = self.drain.take() {
-            drain.applier.stop().await;
-        }
     }
 }

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use ombre_release::duration::{Millis, Moment};
-use ombre_release::fleet::{Attempt, Fleet, Member, Samples};
+use ombre_release::fleet::{Attempt, Fleet, Member, Tick};
 use ombre_runtime::store::access::StoreAccess;
 use ombre_store::SeriesRow;
 use parking_lot::Mutex;
@@ -88,7 +88,7 @@ impl SeriesRecorder {
     }
 
     /// Adds the samples of a whole tick.
-    pub(super) fn add(&self, fleet: &Fleet, samples: &Samples, now: Moment) {
+    pub(super) fn add(&self, fleet: &Fleet, samples: &Tick, now: Moment) {
         let Recorded {
             releases,
             unwritten,

@@ -9,10 +9,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use ombre_language::policy::Policy;
 use ombre_plan::document::Revision;
+use ombre_plan::outcomes::ExpectedChange;
 use ombre_release::breaker::BreakerSet;
 use ombre_release::duration::Moment;
-use ombre_release::fleet::{Circumstances, Fleet, Proposal, ReleaseSpec};
-use ombre_release::machine::{Action, DecisionId, Event, Frozen, ReleaseDecision};
+use ombre_release::fleet::{Attempt, Circumstances, Fleet, Proposal, ReleaseSpec};
+use ombre_release::machine::{Action, DecisionId, Event, Frozen, ReleaseDecision, Serial};
 use ombre_release::settings::Terms;
 
 use super::recording::{Input, Line, RecordedRelease};
@@ -23,13 +24,16 @@ pub(crate) use event::SimulatedEvent;
 pub struct Simulation {
     specs: BTreeMap<String, ReleaseSpec>,
     terms: BTreeMap<String, Terms>,
+    declared: BTreeMap<String, Vec<ExpectedChange>>,
+    /// The services with slots that have no release to simulate until their next build.
+    idle: BTreeSet<String>,
     fleet: Fleet,
     has_begun: bool,
     recorded_ends: BTreeSet<(String, DecisionId)>,
 }
 
 impl Simulation {
-    /// The releases of a policy. Each begins with the recording.
+    /// The releases of a policy. Each begins with the recording, or with its build.
     pub fn new(policy: &Policy) -> Self {
         let mut fleet = Fleet::default();
         let clusters = serving_clusters(policy);
@@ -42,6 +46,11 @@ impl Simulation {
             .map(|name| (name.clone(), policy.terms_of(name)));
         Self {
             terms: terms.collect(),
+            declared: specs
+                .keys()
+                .map(|name| (name.clone(), policy.changes_of(name).to_vec()))
+                .collect(),
+            idle: BTreeSet::new(),
             specs,
             fleet,
             has_begun: false,
@@ -49,8 +58,11 @@ impl Simulation {
         }
     }
 
-    /// Notes the end of a fail-back before the simulation runs: it is waited for.
+    /// Notes the end of a fail-back before the simulation runs: it is waited for. So is the first build of a service.
     pub fn expect(&mut self, line: &Line) {
+        if let Input::Build { service, .. } = &line.input {
+            self.idle.insert(service.clone());
+        }
         if let Input::Event { service, event, .. } = &line.input
             && let Event::Drained { decision_id, .. }
             | Event::DrainFailed { decision_id }
@@ -88,6 +100,21 @@ impl Simulation {
                     self.carry_out(proposal, now, &mut events);
                 }
             }
+            Input::Build {
+                service,
+                attempt,
+                serial,
+                declared,
+                is_special,
+            } => {
+                self.assign(&service, attempt, serial);
+                let declared = declared.iter().filter_map(|it| it.parse().ok());
+                self.declared.insert(service.clone(), declared.collect());
+                if is_special {
+                    self.idle.insert(service);
+                }
+                self.reconcile(now);
+            }
             Input::Event {
                 service,
                 event,
@@ -104,17 +131,9 @@ impl Simulation {
     /// Begins with these releases; the others of the policy are new.
     fn begin(&mut self, releases: BTreeMap<String, RecordedRelease>, now: Moment) {
         self.has_begun = true;
-        // Which build was in which slot is not in the policy.
-        for (service, recorded) in releases
-            .iter()
-            .filter(|(_, recorded)| recorded.release.serial.is_some())
-        {
-            if let Some(spec) = self.specs.get_mut(service) {
-                if spec.attempt.stable == recorded.attempt.candidate {
-                    std::mem::swap(&mut spec.candidate_cluster, &mut spec.stable_cluster);
-                }
-                (spec.attempt, spec.rules.serial) =
-                    (recorded.attempt.clone(), recorded.release.serial);
+        for (service, recorded) in &releases {
+            if let Some(serial) = recorded.release.serial {
+                self.assign(service, recorded.attempt.clone(), serial);
             }
         }
         let judged = releases
@@ -126,17 +145,36 @@ impl Simulation {
         let breakers = self.fleet.breakers.clone();
         self.fleet = Fleet::restore(releases.collect());
         self.fleet.breakers = breakers;
-        let reconciled = self.fleet.reconcile(&self.specs, &circumstances(now));
+        self.reconcile(now);
+        for (service, at) in judged {
+            self.fleet.follow_judgements(&service, at);
+        }
+    }
+
+    /// Which build is in which slot is not in the policy.
+    fn assign(&mut self, service: &str, attempt: Attempt, serial: Serial) {
+        self.idle.remove(service);
+        if let Some(spec) = self.specs.get_mut(service) {
+            if spec.attempt.stable == attempt.candidate {
+                std::mem::swap(&mut spec.candidate_cluster, &mut spec.stable_cluster);
+            }
+            (spec.attempt, spec.rules.serial) = (attempt, Some(serial));
+        }
+    }
+
+    fn reconcile(&mut self, now: Moment) {
+        let mut specs = self.specs.clone();
+        specs.retain(|service, _| !self.idle.contains(service));
+        let reconciled = self.fleet.reconcile(&specs, &circumstances(now));
         self.fleet
             .know_terms(|service| self.terms.get(service).copied().unwrap_or_default());
+        self.fleet
+            .know_changes(|service| self.declared.get(service).map_or(&[], Vec::as_slice));
         for proposal in reconciled.proposals {
             // The recorded loop was running: nothing is restarted here.
             if proposal.event != Some(Event::Restarted) {
                 self.fleet.accept(&proposal);
             }
-        }
-        for (service, at) in judged {
-            self.fleet.follow_judgements(&service, at);
         }
     }
 

@@ -7,14 +7,15 @@ use std::time::Duration;
 use ombre_evidence::cluster_traffic::ClusterTraffic;
 use ombre_evidence::guardrails::Guardrails;
 use ombre_evidence::statistics::ClusterSamples;
-use ombre_release::jobs::Heartbeats;
 use ombre_store::StoreError;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
+use super::builds::Jobs;
 use super::gates::Gates;
 use super::lanes::Lanes;
 use super::sampler::Sampler;
+use super::sync_logs::SyncLogs;
 use super::{Engine, EngineParts, Handle, Inbox, stopped, sync_log_applier};
 
 /// The time between two attempts to open the store.
@@ -43,6 +44,13 @@ impl Engine {
             parts.clock.clone(),
             outbox.clone(),
         );
+        let client = parts.clients.direct(sync_log_applier::TIME_LIMIT)?;
+        let sync_logs = SyncLogs::new(
+            Arc::clone(&parts.store),
+            client,
+            parts.clock.clone(),
+            outbox.clone(),
+        );
         Ok(Self {
             publisher: parts.publisher,
             envoys: parts.envoys,
@@ -50,14 +58,11 @@ impl Engine {
             metrics: parts.metrics,
             guardrails: Guardrails::start(parts.guardrails, parts.clock.clone()),
             gates: Gates::new(parts.gates),
-            client: parts.clients.direct(sync_log_applier::TIME_LIMIT)?,
             sampler,
             started: parts.clock.now(),
             stable_slots: BTreeMap::new(),
-            replicas: BTreeMap::new(),
-            smoke_revisions: BTreeMap::new(),
-            heartbeats: Heartbeats::new(parts.clock.now()),
-            terminated: BTreeMap::new(),
+            sync_logs,
+            jobs: Jobs::new(parts.clock.now()),
             clock: parts.clock,
             fleet: Default::default(),
             runtimes: BTreeMap::new(),

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use backon::{BackoffBuilder, ExponentialBackoff, ExponentialBuilder};
 use futures_util::stream::{self, StreamExt};
 use ombre_language::policy::SyncTarget;
 use ombre_runtime::http_clients::body::BodyError;
@@ -27,8 +28,10 @@ const BATCH: u32 = 1024;
 const AT_ONCE: usize = 16;
 /// An entry that is refused (4xx) this many times is refused for good.
 const TRIES: u32 = 3;
-const FIRST_PAUSE: Duration = Duration::from_millis(50);
-const LONGEST_PAUSE: Duration = Duration::from_secs(1);
+const BACKOFF: ExponentialBuilder = ExponentialBuilder::new()
+    .with_min_delay(Duration::from_millis(50))
+    .with_max_delay(Duration::from_secs(1))
+    .without_max_times();
 
 /// A log may have 500,000 entries, each of which fails while its receiver is away.
 static RETRIED: LogLimit = LogLimit::new();
@@ -156,7 +159,7 @@ impl Work {
         entry: &PendingChange,
         failed: &AtomicBool,
     ) -> Result<(), Failure> {
-        let (mut pause, mut refused) = (FIRST_PAUSE, 0);
+        let (mut pauses, mut refused) = (BACKOFF.build(), 0);
         loop {
             if self.running.has_changed().is_err() || failed.load(Ordering::Relaxed) {
                 return Err(Failure::Stopped);
@@ -174,7 +177,7 @@ impl Work {
                     }
                 }
             }
-            self.wait(&mut pause).await?;
+            self.wait(&mut pauses).await?;
         }
     }
 
@@ -221,7 +224,7 @@ impl Work {
         &self,
         work: impl Fn(&Store, &str, Option<&str>) -> Result<T, StoreError> + Clone + Send + 'static,
     ) -> Result<T, Failure> {
-        let mut pause = FIRST_PAUSE;
+        let mut pauses = BACKOFF.build();
         loop {
             let work = work.clone();
             let SyncTarget {
@@ -237,17 +240,19 @@ impl Work {
             if STORE_WAITS.pass(&self.target.service) {
                 warn!(service = %self.target.service, error, "sync log replay is waiting for the store");
             }
-            self.wait(&mut pause).await?;
+            self.wait(&mut pauses).await?;
         }
     }
 
     /// Waits before the next try, longer each time, unless applying is stopped.
-    async fn wait(&self, pause: &mut Duration) -> Result<(), Failure> {
+    async fn wait(&self, pauses: &mut ExponentialBackoff) -> Result<(), Failure> {
         let mut running = self.running.clone();
-        if timeout(*pause, running.changed()).await.is_ok() {
+        if timeout(pauses.next().unwrap_or_default(), running.changed())
+            .await
+            .is_ok()
+        {
             return Err(Failure::Stopped);
         }
-        *pause = (*pause * 2).min(LONGEST_PAUSE);
         Ok(())
     }
 }

@@ -17,7 +17,7 @@ use ombre_plan::share::Share;
 use ombre_release::duration::Millis;
 use ombre_release::machine::{Command, CommandRefusal, Event, Expected, PhaseName, Release};
 use ombre_runtime::clock::hand::Hand;
-use ombre_store::HistoryQuery;
+use ombre_store::{HistoryQuery, Store};
 use reqwest::header::HeaderMap;
 use serde_json::{Value, json};
 

@@ -4,14 +4,15 @@ use std::time::Duration;
 
 use ombre_delivery::envoys::Envoy;
 use ombre_evidence::collector::Collected;
+use ombre_evidence::outcomes::Reported;
 use ombre_evidence::samples::by_cluster;
 use ombre_evidence::source::SourceKind;
 use ombre_evidence::statistics::ScrapeRequest;
 use ombre_plan::document::Revision;
-use ombre_plan::outcomes::Signal;
+use ombre_plan::outcomes::{SampledBody, Signal};
 use ombre_release::breaker::ClusterChange;
 use ombre_release::duration::{Millis, Moment};
-use ombre_release::fleet::{Member, Samples};
+use ombre_release::fleet::{Member, Tick};
 use ombre_release::settings::{Evidence, EvidenceSource, Settings};
 use ombre_runtime::clock::wall;
 use ombre_store::Store;
@@ -45,19 +46,15 @@ impl Engine {
             .retain(|source| reads_reports || source.kind() != SourceKind::Filter);
         // Before anything is judged, so that no step is taken without a look at every Envoy.
         let envoys = self.envoys.list();
+        let bodies = collected.reported.as_mut().map(Reported::take_bodies);
         let (seen, reported) = (collected.seen.clone(), collected.reported.as_ref());
         self.find_unseen(&envoys, seen, reported);
         let now = self.now();
-        let samples = self.samples(&collected, is_early, now);
+        let mut samples = self.samples(&collected, is_early, now);
+        samples.bodies = bodies.unwrap_or_default();
         self.handle.lag.write().tick(samples.interval, now);
         let line = || json!({ "at": now, "tick": samples });
         self.handle.events.send_recording(line);
-        self.fleet
-            .observe_bodies(reported.map_or(&[], |it| it.bodies()), now);
-        self.fleet.observe_streams(|service, version| {
-            let mut signals = reported.into_iter().flat_map(|it| it.signals(service));
-            signals.any(|it| it == Signal::streaming(version))
-        });
         let ticked = self.fleet.tick(&samples, now);
         for change in &ticked.breakers {
             info!(cluster = %change.cluster_name, state = ?change.circuit, "breaker");
@@ -71,7 +68,7 @@ impl Engine {
         }
         self.carry_out(ticked.proposals).await;
         self.hear_signals(reported);
-        self.observe_health(&collected, &envoys);
+        self.observe_health(&collected, &samples.bodies, &envoys);
         self.follow_trials().await;
         if !is_early {
             self.guard_versions().await;
@@ -100,18 +97,19 @@ impl Engine {
     }
 
     /// Adds the requests of a tick to the health of their versions.
-    fn observe_health(&mut self, collected: &Collected, envoys: &[Envoy]) {
+    fn observe_health(&mut self, collected: &Collected, bodies: &[SampledBody], envoys: &[Envoy]) {
         let (reported, now, grace) = (collected.reported.as_ref(), self.now(), self.period());
         let mut monitors = self.handle.monitors.write();
         let serving = envoys.iter().filter(|envoy| envoy.is_served(grace));
         monitors.follow_envoys(serving, reported, now);
         for (service, slot) in &mut self.stable_slots {
-            slot.add_bodies(service, reported.map_or(&[], |it| it.bodies()));
+            slot.add_bodies(service, bodies);
             slot.add_totals(service, &mut monitors, collected, now);
         }
         monitors.observe(reported, &self.fleet, now);
-        self.fleet
-            .know_failing_callers(|service| monitors.callers.failing(service).map(str::to_owned));
+        for (service, runtime) in &mut self.runtimes {
+            runtime.failing_caller = monitors.callers.failing(service).map(str::to_owned);
+        }
     }
 
     /// Asks for the counters of all clusters. Without any it returns when to look again.
@@ -126,10 +124,10 @@ impl Engine {
     }
 
     /// What the fleet needs to know of this tick.
-    fn samples(&mut self, collected: &Collected, early: bool, now: Moment) -> Samples {
+    fn samples(&mut self, collected: &Collected, early: bool, now: Moment) -> Tick {
         let scrapes = &collected.scrapes;
         let circumstances = self.circumstances(None);
-        let mut samples = Samples {
+        let mut samples = Tick {
             interval: self.scrape_request().interval,
             jitter: jitter(now),
             unseen: circumstances.unseen,
@@ -139,7 +137,7 @@ impl Engine {
             capacities: self.publisher.hosts().capacities.clone(),
             pods: self.publisher.hosts().pods.clone(),
             early,
-            ..Samples::default()
+            ..Tick::default()
         };
         let mut monitors = self.handle.monitors.write();
         monitors.chains.observe(collected.reported.as_ref(), now);
@@ -150,6 +148,17 @@ impl Engine {
             let confirmed = confirmations::share(&self.envoys, &self.store, member, runtime);
             let confirmed = confirmed.map(|share| (service.to_owned(), share));
             samples.confirmed.extend(confirmed);
+            let caller = runtime.failing_caller.clone();
+            samples
+                .failing_callers
+                .extend(caller.map(|it| (service.to_owned(), it)));
+            for version in [&member.attempt.candidate, &member.attempt.stable] {
+                let mut signals = collected.reported.iter().flat_map(|it| it.signals(service));
+                if signals.any(|it| it == Signal::streaming(version)) {
+                    let streaming = samples.streaming.entry(service.to_owned()).or_default();
+                    streaming.insert(version.clone());
+                }
+            }
             let counters = &mut runtime.counters;
             counters.tick(
                 (service, member),

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use ombre_plan::outcomes::{diverted_to, elsewhere_of, sample_of, statuses_of};
+use ombre_plan::outcomes::TallyKind;
 use ombre_plan::share::Share;
 use ombre_release::caveats::Omissions;
 use ombre_release::duration::{Millis, Moment};
-use ombre_release::fleet::{Member, ReleaseSamples, ReleaseSpec, Samples};
+use ombre_release::fleet::{Member, ReleaseSamples, ReleaseSpec, Tick};
 use ombre_release::samples::{CoverageMerge, Outcomes, Sample};
 use ombre_release::settings::EvidenceSource;
 
@@ -40,7 +40,7 @@ impl ReleaseCounters {
         (service, member): (&str, &Member),
         collected: &Collected,
         chains: &ChainMonitor,
-        all: &mut Samples,
+        all: &mut Tick,
         now: Moment,
     ) {
         let spec = &member.spec;
@@ -51,12 +51,13 @@ impl ReleaseCounters {
         if let Some(reported) = reported {
             self.tallies.add(service, spec, reported);
             self.elsewhere
-                .add_named(service, spec, reported, elsewhere_of);
+                .add_kind(service, spec, reported, TallyKind::Elsewhere);
             self.diverted
-                .add_named(service, spec, reported, diverted_to);
-            self.sampled.add_named(service, spec, reported, sample_of);
+                .add_kind(service, spec, reported, TallyKind::Diverted);
+            self.sampled
+                .add_kind(service, spec, reported, TallyKind::Sample);
             self.statuses
-                .add_named(service, spec, reported, statuses_of);
+                .add_kind(service, spec, reported, TallyKind::Statuses);
         } else {
             (self.tallies, self.elsewhere, self.diverted, self.sampled) = Default::default();
             self.statuses = ReleaseTallies::default();
@@ -104,11 +105,11 @@ impl ReleaseCounters {
             let mut sampled = std::mem::take(&mut self.sampled).into_outcomes(spec);
             append(&mut sampled, &lanes.sample);
             if judged.is_some() && sampled != Outcomes::default() {
-                all.set_sample(service, sampled);
+                all.sampled.insert(service.to_owned(), sampled);
             }
             let statuses = std::mem::take(&mut self.statuses).into_outcomes(spec);
             if judged.is_some() && statuses != Outcomes::default() {
-                all.set_statuses(service, statuses);
+                all.statuses.insert(service.to_owned(), statuses);
             }
             (samples, outcomes)
         } else {
@@ -133,7 +134,7 @@ impl ReleaseCounters {
     ) -> Sample {
         if let Some(reported) = &collected.reported {
             self.tallies
-                .add_named(service, spec, reported, str::to_owned);
+                .add_kind(service, spec, reported, TallyKind::Requests);
         }
         self.since_last(spec, collected, true, &Outcomes::default())
             .0

@@ -2,9 +2,9 @@
 //! one, started by mistake, does not take over the sockets of the first.
 
 use std::fs::{self, DirBuilder, File, Permissions, TryLockError};
-use std::io::{self, ErrorKind, Write};
+use std::io::{self, ErrorKind};
 use std::os::unix::ffi::OsStrExt;
-use std::os::unix::fs::{DirBuilderExt, FileTypeExt, OpenOptionsExt, PermissionsExt, chown};
+use std::os::unix::fs::{DirBuilderExt, FileTypeExt, PermissionsExt, chown, fchown};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -128,26 +128,14 @@ impl SocketFolder {
     /// # Errors
     /// When the system refuses. The file is then removed, because its documents may be long out of date.
     pub fn replace_last_known(&self, documents: &[u8]) -> io::Result<()> {
-        let [draft, path] = [DRAFT, LAST_KNOWN_FILE].map(|name| self.0.path.join(name));
-        let write = || {
-            let _ = fs::remove_file(&draft);
-            let mut options = File::options();
-            let mut file = options
-                .write(true)
-                .create_new(true)
-                .mode(SOCKET_OF_OWNER)
-                .open(&draft)?;
+        let path = self.0.path.join(LAST_KNOWN_FILE);
+        let written = ombre_disk::replace(&path, documents, ombre_disk::PRIVATE, |file| {
             if self.0.group.is_some() {
-                chown(&draft, None, self.0.group)?;
+                fchown(file, None, self.0.group)?;
             }
-            file.set_permissions(Permissions::from_mode(FILE_OF_GROUP))?;
-            file.write_all(documents)?;
-            file.sync_all()?;
-            fs::rename(&draft, &path)?;
-            File::open(&self.0.path)?.sync_all()
-        };
-        write().inspect_err(|_| {
-            let _ = fs::remove_file(&draft);
+            file.set_permissions(Permissions::from_mode(FILE_OF_GROUP))
+        });
+        written.inspect_err(|_| {
             let _ = fs::remove_file(&path);
         })
     }

@@ -1,12 +1,11 @@
 //! `ombre assign`: prints the experiment groups of users. The slots and groups are computed by the code that runs in
 //! the filter.
 
-use std::env;
-use std::ffi::OsString;
 use std::io::{self, BufRead, BufWriter, IsTerminal, Write};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail};
+use clap::parser::ValueSource;
 use ombre_delivery::policies::compiled::Compiled;
 use ombre_language::assign::{Assignment, assign_list};
 use ombre_language::policy::SlotTables;
@@ -44,6 +43,9 @@ pub(crate) struct AssignArgs {
     /// `--policy` and `--state-dir`; the environment variable does not, because it may be set for other commands.
     #[arg(long, value_name = "URL", env = "OMBRE_CONTROLLER", value_delimiter = ',', value_parser = address)]
     pub controller: Option<Url>,
+    /// Where `controller` comes from.
+    #[arg(skip)]
+    pub controller_source: Option<ValueSource>,
     /// What proves who asks.
     #[command(flatten)]
     pub credentials: CredentialArgs,
@@ -110,7 +112,9 @@ fn assignment_json(id: &str, assignment: Assignment<'_>) -> Value {
 fn plan(args: &AssignArgs, output: OutputFormat) -> anyhow::Result<Plan> {
     let is_local = !args.policies.is_empty() || args.state_dir.is_some();
     let controller = args.controller.as_ref();
-    if let Some(controller) = controller.filter(|_| !is_local || is_controller_named()) {
+    if let Some(controller) =
+        controller.filter(|_| !is_local || args.controller_source == Some(ValueSource::CommandLine))
+    {
         if !args.policies.is_empty() {
             output.remark("using the controller's groups; `--policy` is ignored");
         }
@@ -145,12 +149,6 @@ fn plan(args: &AssignArgs, output: OutputFormat) -> anyhow::Result<Plan> {
         output.remark("note: a running controller assigns different groups once weights or shares have changed: use `--controller URL` for the live assignment");
     }
     Ok(compiled.plan)
-}
-
-/// Whether the address comes from the command line, and not from the environment.
-fn is_controller_named() -> bool {
-    let is_option = |arg: OsString| arg.as_encoded_bytes().starts_with(b"--controller");
-    env::var_os("OMBRE_CONTROLLER").is_none() || env::args_os().any(is_option)
 }
 
 fn stored(dir: &Path) -> anyhow::Result<Stored> {

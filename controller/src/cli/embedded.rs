@@ -71,7 +71,5 @@ fn replace(path: &Path, bytes: &[u8]) -> std::io::Result<()> {
     if fs::symlink_metadata(path).is_ok_and(|it| !it.is_file()) {
         return fs::write(path, bytes);
     }
-    let new = path.with_added_extension("new");
-    fs::write(&new, bytes)?;
-    fs::rename(new, path)
+    ombre_disk::replace(path, bytes, ombre_disk::ORDINARY, |_| Ok(()))
 }

@@ -1,7 +1,6 @@
 //! Turns JSON answers of the controller into tables for a terminal.
 
-use std::fmt::Write as _;
-
+use console::{Alignment, measure_text_width, pad_str};
 pub(super) use ombre_api::timestamp::moment;
 use ombre_api::timestamp::span;
 use ombre_release::duration::Moment;
@@ -59,17 +58,30 @@ pub(super) fn table<const N: usize>(rows: &[[String; N]]) -> String {
     let mut widths = [0; N];
     for row in rows {
         for (width, field) in widths.iter_mut().zip(row) {
-            *width = (*width).max(escaped(field).chars().count());
+            *width = (*width).max(measure_text_width(&escaped(field)));
         }
     }
     let mut text = String::new();
     for row in rows {
         let mut line = String::new();
         for (width, field) in widths.iter().zip(row) {
-            let _ = write!(line, "{:width$}  ", escaped(field));
+            line += &pad_str(&escaped(field), *width, Alignment::Left, None);
+            line += "  ";
         }
         text.push_str(line.trim_end());
         text.push('\n');
     }
     text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn wide_characters_keep_the_columns() {
+        let rows =
+            [["灰度", "a"], ["shop", "b"], ["e\u{301}", "c"]].map(|row| row.map(str::to_owned));
+        assert_eq!(table(&rows), "灰度  a\nshop  b\ne\u{301}     c\n");
+    }
 }

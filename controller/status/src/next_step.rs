@@ -378,7 +378,7 @@ mod tests {
     use std::collections::BTreeMap;
 
     use ombre_language::load::load_text;
-    use ombre_release::fleet::{Circumstances, Fleet, Proposal, ReleaseSamples, Samples};
+    use ombre_release::fleet::{Circumstances, Fleet, Proposal, ReleaseSamples, Tick};
     use ombre_release::machine::Jitter;
     use ombre_release::samples::{Counts, Sample};
 
@@ -446,10 +446,10 @@ services:
                 stable: sample(99),
                 critical: BTreeMap::new(),
             };
-            let samples = Samples {
+            let samples = Tick {
                 interval: Millis::from_secs(1),
                 releases: [("shop".to_owned(), both)].into(),
-                ..Samples::default()
+                ..Tick::default()
             };
             fleet.tick(&samples, at(second));
         }
@@ -489,10 +489,10 @@ services:
                 stable: sample(0),
                 critical: BTreeMap::new(),
             };
-            let samples = Samples {
+            let samples = Tick {
                 interval: Millis::from_secs(1),
                 releases: services.clone().map(|it| (it, both.clone())).into(),
-                ..Samples::default()
+                ..Tick::default()
             };
             let ticked = fleet.tick(&samples, at(second));
             accept(&mut fleet, &ticked.proposals);

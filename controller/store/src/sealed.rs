@@ -2,14 +2,13 @@
 //! they are what filters go on with. Each document has a checksum of its own.
 
 use std::fs;
-use std::io::{self, Write};
+use std::io::{self};
 use std::path::{Path, PathBuf};
 
 use ombre_plan::document::{Kind, join, open, split};
 use tracing::error;
 
 use crate::StoreError;
-use crate::directory::create_private;
 use crate::tables::published::Documents;
 
 const ENDING: &str = "sealed";
@@ -21,15 +20,7 @@ pub fn write(dir: &Path, kind: Kind, bytes: &[u8]) -> io::Result<()> {
 
 /// Replaces a private file, whole or not at all.
 pub fn replace(path: &Path, bytes: &[u8]) -> io::Result<()> {
-    let next = path.with_extension("next");
-    match fs::remove_file(&next) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
-        _ => {}
-    }
-    let mut file = create_private(&next)?;
-    file.write_all(bytes)?;
-    file.sync_data()?;
-    fs::rename(&next, path)
+    ombre_disk::replace(path, bytes, ombre_disk::PRIVATE, |_| Ok(()))
 }
 
 /// The copies, if both are undamaged and belong together. Says which one is not.

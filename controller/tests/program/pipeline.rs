@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use ombre_controller::cli;
 use ombre_engine::recording::{Input, Line};
 use ombre_release::duration::{Millis, Moment};
-use ombre_release::fleet::Samples;
+use ombre_release::fleet::Tick;
 use serde_json::{Value, json};
 
 use super::*;
@@ -143,14 +143,14 @@ fn recording() -> String {
     let samples = json!({ "candidate": sample(100), "stable": sample(0) });
     let line = |second: u64| Line {
         at: Moment::from_unix_millis(second * 1000),
-        input: Input::Tick(Samples {
+        input: Input::Tick(Tick {
             interval: Millis::from_secs(1),
             releases: [(
                 "shop".to_owned(),
                 serde_json::from_value(samples.clone()).unwrap(),
             )]
             .into(),
-            ..Samples::default()
+            ..Tick::default()
         }),
     };
     let lines = (1..4).map(|second| serde_json::to_string(&line(second)).unwrap() + "\n");

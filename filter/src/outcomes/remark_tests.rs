@@ -2,7 +2,7 @@
 
 use ombre_plan::decisions::DecisionTable;
 use ombre_plan::document::Revision;
-use ombre_plan::outcomes::{Payload, Remark, Report, sample_of};
+use ombre_plan::outcomes::{Payload, Remark, Report, TallyKind};
 use ombre_plan::switches::Switches;
 
 use super::Recorder;
@@ -61,10 +61,10 @@ impl Thread {
     fn end(&mut self) -> Counted {
         self.recorder.on_end(&self.host, 1);
         let batch = self.recorder.take(0);
-        let Some((name, _, sample)) = batch.service("shop").last() else {
+        let Some((name, _, sample)) = batch.tallies("shop", TallyKind::Sample).last() else {
             return Counted::Not;
         };
-        assert_eq!(name, sample_of("v1"));
+        assert_eq!(name, "v1");
         let (outcome, _) = sample.outcomes().next().unwrap();
         let (_, remark) = Remark::split(outcome.route);
         remark.map_or(Counted::Plainly, Counted::With)

@@ -1,6 +1,6 @@
 use ombre_plan::decisions::DecisionTable;
 use ombre_plan::document::Revision;
-use ombre_plan::outcomes::{Batch, CountedRequest, Ending, Report, elsewhere_of};
+use ombre_plan::outcomes::{Batch, CountedRequest, Ending, Report, TallyKind};
 use ombre_plan::switches::Switches;
 
 use super::*;
@@ -56,7 +56,6 @@ fn answer(recorder: &mut Recorder, host: &FakeHost, status: &'static str, kind: 
 /// The ending of each request, with the lower edge of its latency in milliseconds.
 fn endings(batch: &Batch) -> Vec<(Ending, Option<u64>)> {
     let versions = batch.service("shop");
-    let versions = versions.filter(|(name, ..)| ["v1", "v2", "v3"].contains(name));
     let outcomes = versions.flat_map(|(.., tally)| tally.outcomes());
     let each = outcomes.flat_map(|(outcome, count)| {
         let latency = outcome.latency.map(|it| it.range(800_000).start / 1000);
@@ -139,7 +138,7 @@ fn backend_header_stands_for_the_cluster() {
 
 #[test]
 fn requests_that_leave_the_service_are_noted_apart() {
-    let (version, apart, no_cluster) = ("v1", &*elsewhere_of("v1"), 0x100_0000);
+    let (version, apart, no_cluster) = (TallyKind::Requests, TallyKind::Elsewhere, 0x100_0000);
     for (name, cluster, attempts, flags, expected) in [
         ("its version", "shop_v1", 1, CLIENT_GONE, &[version][..]),
         ("another version", "shop_v2", 1, CLIENT_GONE, &[version]),
@@ -155,7 +154,8 @@ fn requests_that_leave_the_service_are_noted_apart() {
         host.texts.replace(vec![(ExchangeText::Cluster, cluster)]);
         recorder.on_end(&host, 1);
         let batch = recorder.take(0);
-        let found: Vec<_> = batch.service("shop").map(|(name, ..)| name).collect();
+        let has_v1 = |kind: &TallyKind| batch.tallies("shop", *kind).any(|(name, ..)| name == "v1");
+        let found = Vec::from_iter([version, apart].into_iter().filter(has_v1));
         assert_eq!(found, expected, "{name}");
     }
 }
@@ -419,7 +419,7 @@ fn sample_names_no_path_without_exemplars() {
         answer(&mut recorder, &host, "500", "");
         recorder.on_end(&host, 1);
         let batch = recorder.take(0);
-        let (.., sample) = batch.service("shop").last().unwrap();
+        let (.., sample) = batch.tallies("shop", TallyKind::Sample).last().unwrap();
         let (outcome, _) = sample.outcomes().next().unwrap();
         assert!(outcome.route.starts_with(expected), "{}", outcome.route);
     }

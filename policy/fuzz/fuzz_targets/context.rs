@@ -15,7 +15,7 @@ use ombre_plan::decisions::DecisionTable;
 use ombre_plan::document::Revision;
 use ombre_plan::experiments::UnitKey;
 use ombre_plan::headers::HeaderMap;
-use ombre_plan::verdict::{Edit, Verdict};
+use ombre_plan::verdict::{HeaderEdit, Verdict};
 
 const KEY: &[u8] = b"ombre-context";
 /// A service that calls itself both issues and accepts contexts.
@@ -55,7 +55,7 @@ fn serve(active: &mut ActivePlan, sent: &[u8]) -> (Vec<u8>, bool) {
     };
     let mut forwarded = sent.to_vec();
     routed.write(|edit| {
-        if let Edit::Set("baggage", value) = edit {
+        if let HeaderEdit::Set("baggage", value) = edit {
             value.clone_into(&mut forwarded);
         }
     });

@@ -15,7 +15,7 @@ use ombre_plan::active::ActivePlan;
 use ombre_plan::document::Revision;
 use ombre_plan::headers::HeaderMap;
 use ombre_plan::switches::Switches;
-use ombre_plan::verdict::{Edit, Verdict};
+use ombre_plan::verdict::{HeaderEdit, Verdict};
 
 const CLUSTERS: [&str; 6] = [
     "shop_v1",
@@ -108,8 +108,8 @@ fn check(verdict: Verdict<'_>) {
     let mut has_cluster = false;
     routed.write(|edit| {
         let (name, value) = match edit {
-            Edit::Set(name, value) => (name, value),
-            Edit::Remove(name) => (name, &b""[..]),
+            HeaderEdit::Set(name, value) => (name, value),
+            HeaderEdit::Remove(name) => (name, &b""[..]),
         };
         if name.starts_with("x-ombre-") {
             assert!(

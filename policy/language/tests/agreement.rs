@@ -24,7 +24,7 @@ use ombre_plan::headers::HeaderMap;
 use ombre_plan::routing::Routing;
 use ombre_plan::switches::Switches;
 use ombre_plan::targeting::KnownClient;
-use ombre_plan::verdict::{Edit, Verdict};
+use ombre_plan::verdict::{HeaderEdit, Verdict};
 use proptest::collection::vec;
 use proptest::prelude::*;
 use serde_json::json;
@@ -225,7 +225,7 @@ fn decide(worker: &PlanSnapshot, scratch: &mut Scratch, request: &Request) -> Ou
     };
     let mut set = BTreeMap::new();
     routed.write(|edit| {
-        if let Edit::Set(name, value) = edit {
+        if let HeaderEdit::Set(name, value) = edit {
             set.insert(name.to_owned(), String::from_utf8_lossy(value).into_owned());
         }
     });

@@ -20,7 +20,7 @@ use ombre_plan::headers::HeaderMap;
 use ombre_plan::outcomes::{Batch, Ending, Report};
 use ombre_plan::routing::Routing;
 use ombre_plan::targeting::Client;
-use ombre_plan::verdict::{Edit, Verdict};
+use ombre_plan::verdict::{HeaderEdit, Verdict};
 
 const BEHIND: &str = "behind: [a]";
 const HALF: &str = "rollout: { candidate: v2, weight: 50 }";
@@ -102,10 +102,10 @@ impl Envoy {
                 .map(|(name, value)| (name.to_string(), value.to_string())),
         );
         routed.write(|edit| match edit {
-            Edit::Set(name, value) => {
+            HeaderEdit::Set(name, value) => {
                 drop(headers.insert(name.to_owned(), String::from_utf8_lossy(value).into()))
             }
-            Edit::Remove(name) => drop(headers.remove(name)),
+            HeaderEdit::Remove(name) => drop(headers.remove(name)),
         });
         let mut served = Served {
             version: headers["x-ombre-cluster"].split_at("a_".len()).1.to_owned(),

@@ -15,9 +15,9 @@ use ombre_plan::active::ActivePlan;
 use ombre_plan::decisions::{DecisionTable, Diverted};
 use ombre_plan::document::{Kind, Revision, seal};
 use ombre_plan::headers::HeaderMap;
-use ombre_plan::outcomes::{Batch, Ending};
+use ombre_plan::outcomes::{Batch, Ending, TallyKind};
 use ombre_plan::plan::Plan;
-use ombre_plan::verdict::{Edit, Verdict};
+use ombre_plan::verdict::{HeaderEdit, Verdict};
 
 const POLICY: &str = "
 apiVersion: ombre/v1
@@ -69,7 +69,7 @@ fn serve(shop: ServiceDecisions, path: &str, user: &str, more: &[(&str, &str)]) 
     };
     let (mut headers, mut batch) = (BTreeMap::new(), Batch::default());
     routed.write(|edit| {
-        if let Edit::Set(name, value) = edit {
+        if let HeaderEdit::Set(name, value) = edit {
             headers.insert(name.to_owned(), String::from_utf8_lossy(value).into_owned());
         }
     });
@@ -77,12 +77,14 @@ fn serve(shop: ServiceDecisions, path: &str, user: &str, more: &[(&str, &str)]) 
         .counted()
         .expect("counted")
         .count(&mut batch, Ending::Ok, 1);
-    let (version, _, tally) = batch.service("shop").next().expect("a tally");
+    let first = |kind| Some((kind, batch.tallies("shop", kind).next()?));
+    let counted = first(TallyKind::Requests).or_else(|| first(TallyKind::Diverted));
+    let (kind, (version, _, tally)) = counted.expect("a tally");
     let unit = tally.outcomes().find_map(|(outcome, _)| outcome.unit);
     Served {
         headers,
         groups: routed.groups().map(str::to_owned).collect(),
-        counted_as: version.to_owned(),
+        counted_as: kind.name(version),
         unit: unit.expect("a unit").get(),
     }
 }

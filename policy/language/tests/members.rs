@@ -15,7 +15,7 @@ use ombre_plan::active::ActivePlan;
 use ombre_plan::document::{Kind, Revision, seal};
 use ombre_plan::experiments::UnitKey;
 use ombre_plan::headers::HeaderMap;
-use ombre_plan::verdict::{Edit, Verdict};
+use ombre_plan::verdict::{HeaderEdit, Verdict};
 use ombre_release::duration::Moment;
 use proptest::prelude::*;
 use proptest::sample::{select, subsequence};
@@ -87,10 +87,10 @@ impl Envoy {
         let mut headers = sent.clone();
         match self.0.decide(HeaderMap::new(&bytes), || [9; 16]) {
             Verdict::Route(mut routed) => routed.write(|edit| match edit {
-                Edit::Set(name, value) => {
+                HeaderEdit::Set(name, value) => {
                     drop(headers.insert(name.to_owned(), String::from_utf8_lossy(value).into()))
                 }
-                Edit::Remove(name) => drop(headers.remove(name)),
+                HeaderEdit::Remove(name) => drop(headers.remove(name)),
             }),
             Verdict::Refuse(refusal) => {
                 headers.insert(":status".to_owned(), refusal.status.to_string());

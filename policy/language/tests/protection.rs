@@ -10,7 +10,7 @@ use ombre_plan::headers::HeaderMap;
 use ombre_plan::outcomes::{Batch, Ending};
 use ombre_plan::plan::Plan;
 use ombre_plan::protection::Passage::{Candidate, Rescuable, Stable};
-use ombre_plan::verdict::{Edit, Verdict};
+use ombre_plan::verdict::{HeaderEdit, Verdict};
 
 const POLICY: &str = "apiVersion: ombre/v1
 services:
@@ -46,8 +46,8 @@ fn written(policy: &str, headers: &[(&str, &str)]) -> String {
         routed.protect(true, |_, allowed| Some(allowed));
         routed.write(|edit| {
             text += &match edit {
-                Edit::Set(name, value) => format!("{name}: {}\n", value.escape_ascii()),
-                Edit::Remove(name) => format!("no {name}\n"),
+                HeaderEdit::Set(name, value) => format!("{name}: {}\n", value.escape_ascii()),
+                HeaderEdit::Remove(name) => format!("no {name}\n"),
             };
         });
     }
@@ -437,7 +437,7 @@ fn both_builds_count_the_same_fraction_of_open_pages() {
         let version = usize::from(routed.version() == "v2");
         let mut pin = String::new();
         routed.write(|edit| {
-            if let Edit::Set(name, value) = edit
+            if let HeaderEdit::Set(name, value) = edit
                 && name.ends_with("set-cookie")
             {
                 pin = value.escape_ascii().to_string();

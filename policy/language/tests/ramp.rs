@@ -19,7 +19,7 @@ use ombre_plan::document::Revision;
 use ombre_plan::hash::{Purpose, SLOTS, Seed};
 use ombre_plan::headers::HeaderMap;
 use ombre_plan::plan::Plan;
-use ombre_plan::verdict::{Edit, Verdict};
+use ombre_plan::verdict::{HeaderEdit, Verdict};
 
 /// Upper critical value of chi-square for p = 1e-7 with 81 and with 18 degrees of freedom.
 const CHI2_81: f64 = 165.31;
@@ -103,10 +103,10 @@ fn decide(
         };
         let mut found = [String::new(), String::new()];
         routed.write(|edit| match edit {
-            Edit::Set("x-ombre-group", value) => {
+            HeaderEdit::Set("x-ombre-group", value) => {
                 found[0] = String::from_utf8_lossy(value).into_owned()
             }
-            Edit::Set("x-ombre-cluster", value) => {
+            HeaderEdit::Set("x-ombre-cluster", value) => {
                 found[1] = String::from_utf8_lossy(value).into_owned()
             }
             _ => {}

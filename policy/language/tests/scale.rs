@@ -11,7 +11,7 @@ use ombre_plan::decisions::DecisionTable;
 use ombre_plan::document::Revision;
 use ombre_plan::headers::HeaderMap;
 use ombre_plan::plan::Plan;
-use ombre_plan::verdict::{Edit, Verdict};
+use ombre_plan::verdict::{HeaderEdit, Verdict};
 
 const SERVICES: u32 = 1_000;
 const ROUTES_PER_SERVICE: u32 = 100;
@@ -80,7 +80,7 @@ mod long {
             };
             let mut decision = String::new();
             routed.write(|edit| {
-                if let Edit::Set("x-ombre-decision", value) = edit {
+                if let HeaderEdit::Set("x-ombre-decision", value) = edit {
                     decision = String::from_utf8_lossy(value).into_owned();
                 }
             });

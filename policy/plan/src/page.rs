@@ -2,12 +2,6 @@
 
 use crate::headers::HeaderMap;
 
-/// The edit with a cookie that any response sets.
-pub(crate) const COOKIE: &str = "x-ombre-set-cookie";
-/// The edit with a cookie that any page sets.
-pub(crate) const PIN: &str = "x-ombre-page-set-cookie";
-/// The edit with a cookie that a page sets only if no shared cache would serve it.
-pub(crate) const UNCACHED_PIN: &str = "x-ombre-uncached-page-set-cookie";
 /// A browser shows these in place of the open page. It may download any other type.
 const DISPLAYED: [&str; 4] = [
     "text/html",
@@ -16,23 +10,18 @@ const DISPLAYED: [&str; 4] = [
     "application/json",
 ];
 
-/// Whether an edit of this name is a pin for the response, and no header of the request.
-pub fn is_pin(edit: &[u8]) -> bool {
-    edit == PIN.as_bytes() || edit == UNCACHED_PIN.as_bytes()
+/// Which pages set a pin.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Pin {
+    /// Any page.
+    Required,
+    /// Only one that no shared cache would serve.
+    IfUncached,
 }
 
-/// The name of an edit for those who cannot see the response, and so take a pin for an ordinary cookie.
-pub(crate) fn unconditional(edit: &str) -> &str {
-    if is_pin(edit.as_bytes()) {
-        COOKIE
-    } else {
-        edit
-    }
-}
-
-/// Whether a response sets the pin of this edit.
-pub fn sets_pin(edit: &[u8], response: HeaderMap<'_>) -> bool {
-    is_page(response) && (edit == PIN.as_bytes() || !may_be_shared(response))
+/// Whether a response sets the pin.
+pub fn sets_pin(pin: Pin, response: HeaderMap<'_>) -> bool {
+    is_page(response) && (pin == Pin::Required || !may_be_shared(response))
 }
 
 /// After a download, a redirect or an empty response, the old page may still be open.
@@ -168,7 +157,7 @@ mod tests {
                 head.lines().filter_map(|it| it.split_once(": ")),
             ));
             let found =
-                [PIN, UNCACHED_PIN].map(|edit| sets_pin(edit.as_bytes(), HeaderMap::new(&encoded)));
+                [Pin::Required, Pin::IfUncached].map(|pin| sets_pin(pin, HeaderMap::new(&encoded)));
             assert_eq!(found, expected, "{head}");
         }
     }

@@ -2,6 +2,7 @@
 
 mod caching;
 mod cookie_header;
+mod edit;
 mod hop;
 mod life_cycle;
 mod protecting;
@@ -27,9 +28,9 @@ use crate::switches::Switches;
 use crate::targeting::Admission;
 use crate::version::RequestedVersion;
 use crate::vocabulary::{ColorSource, Detector, SentHeaders};
+pub use edit::{Edit, HeaderEdit, ResponseName};
 pub(crate) use hop::Hop;
 pub use refusal::{Refusal, RefusalReason};
-pub use write::Edit;
 
 /// A minted unit: 128 bits in hexadecimal.
 pub(crate) const MINTED_LENGTH: usize = 32;

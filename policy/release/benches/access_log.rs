@@ -6,8 +6,6 @@
     reason = "a benchmark that cannot go on must stop"
 )]
 
-#[path = "../tests/fingerprint.rs"]
-mod fingerprint;
 #[expect(dead_code, reason = "the tests use the rest")]
 #[path = "../tests/random.rs"]
 mod random;

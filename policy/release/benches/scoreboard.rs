@@ -13,8 +13,6 @@
 mod catalog;
 #[path = "../tests/user_worlds/commits.rs"]
 mod commits;
-#[path = "../tests/fingerprint.rs"]
-mod fingerprint;
 #[path = "../tests/user_worlds/json_api.rs"]
 mod json_api;
 #[path = "../tests/user_worlds/large_api.rs"]

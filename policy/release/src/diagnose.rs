@@ -10,7 +10,7 @@ mod stable;
 
 use crate::duration::Moment;
 use crate::evidence::Concern;
-use crate::finding::{Check, Finding, Level, Measure, MeasureKind, Scope};
+use crate::finding::{Check, Defect, Finding, Level, Measure, MeasureKind, Scope};
 use crate::judge::Judgement;
 use crate::machine::Release;
 use crate::observe::{Observations, add_finding};
@@ -137,8 +137,13 @@ impl Diagnosis {
         let is_exempt = view.terms.is_urgent
             || view.terms.is_return
             || self.stable.confirmed_fault(view, observed).is_some();
-        (view.has_failing_caller && !is_exempt)
-            .then(|| Finding::new(Check::Errors, Level::Hold, Measure::Other))
+        (view.has_failing_caller && !is_exempt).then(|| {
+            Finding::new(
+                Check::Errors,
+                Level::Hold,
+                Measure::Other(Defect::FailingCaller),
+            )
+        })
     }
 
     /// Times a run of malformed responses, and returns whether it may still be a blip.

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 pub use crate::check::Check;
 use crate::triggers::Trigger;
 use crate::triggers::relative::Comparison;
-pub use measure::{Measure, MeasureKind};
+pub use measure::{Defect, Measure, MeasureKind};
 
 /// A difference between the candidate and what it is compared with.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
@@ -146,30 +146,30 @@ impl Finding {
     #[must_use]
     pub fn symptom(&self) -> String {
         let is_preflight = self.scope.endpoint().is_some_and(Endpoint::is_preflight);
-        match (self.check, self.measure) {
-            (Check::Shape, Measure::Other) if is_preflight => {
+        match self.measure {
+            Measure::Other(Defect::NoCors) if is_preflight => {
                 "failed the CORS preflight".to_owned()
             }
-            (Check::Shape, Measure::Other) => {
+            Measure::Other(Defect::NoCors) => {
                 "lacked a valid Access-Control-Allow-Origin".to_owned()
             }
-            _ if self.is_about_contract() => {
+            Measure::Other(Defect::Contract) => {
                 "got a response that breaks the stable build's contract".to_owned()
             }
-            (_, measure) => measure.to_string(),
+            measure => measure.to_string(),
         }
     }
 
     /// Whether its endpoint has lost something that clients rely on, such as a field. It then counts users, not requests.
     #[must_use]
     pub const fn is_about_contract(&self) -> bool {
-        matches!((self.check, self.measure), (Check::Route, Measure::Other))
+        matches!(self.measure, Measure::Other(Defect::Contract))
     }
 
     /// Whether a service that calls this one has begun to fail. It counts nothing.
     #[must_use]
     pub const fn is_about_caller(&self) -> bool {
-        matches!((self.check, self.measure), (Check::Errors, Measure::Other))
+        matches!(self.measure, Measure::Other(Defect::FailingCaller))
     }
 
     /// Whether it holds the ramp without making the release suspect.

@@ -15,7 +15,7 @@ mod room;
 
 use std::collections::BTreeMap;
 
-use ombre_plan::outcomes::{ExpectedChange, SampledBody};
+use ombre_plan::outcomes::ExpectedChange;
 use ombre_plan::share::Share;
 use serde::{Deserialize, Serialize};
 
@@ -26,7 +26,7 @@ use crate::machine::{
     Circuits, Context, Event, HoldContext, HostStatus, Jitter, Outside, Permit, Release, step,
 };
 use crate::observe::outage;
-pub use crate::observe::{PodState, ReleaseSamples, RouteSamples, Samples};
+pub use crate::observe::{PodState, ReleaseSamples, RouteSamples, Tick};
 use crate::settings::Terms;
 pub use crate::spec::{Attempt, CriticalRoute, ReleaseSpec};
 pub use crate::trial::preemption::WayBack;
@@ -134,65 +134,47 @@ impl Fleet {
         }
     }
 
-    /// Takes, for each service, a caller that has begun to fail since its candidate got users.
-    pub fn know_failing_callers(&mut self, caller: impl Fn(&str) -> Option<String>) {
-        for (service, member) in &mut self.members {
-            member.failing_caller = caller(service);
-        }
-    }
-
-    /// Takes the sampled bodies and streams that filters have reported since the last call. Call it before [`Fleet::tick`].
-    pub fn observe_bodies(&mut self, bodies: &[SampledBody], now: Moment) {
-        for member in self.members.values_mut() {
-            member.observe_bodies(bodies, now);
-        }
-    }
-
-    /// Takes which versions have a long-lived stream open, by service and version.
-    pub fn observe_streams(&mut self, has_streams: impl Fn(&str, &str) -> bool) {
-        for (service, member) in &mut self.members {
-            member.observe_streams(|version| has_streams(service, version));
-        }
-    }
-
     /// Judges what happened since the last tick, permits moves, and steps breakers and releases.
     ///
-    /// Samples that are `early` were taken between two ticks: they are only checked for an outage that
-    /// the next tick would complete, and nothing of them is kept.
-    pub fn tick(&mut self, samples: &Samples, now: Moment) -> Ticked {
-        let breakers = if samples.early {
+    /// An `early` look between two ticks is only checked for an outage that the next tick would complete. Only its bodies
+    /// and streams are kept, because the next tick has its requests again.
+    pub fn tick(&mut self, tick: &Tick, now: Moment) -> Ticked {
+        for member in self.members.values_mut() {
+            member.observe_reports(tick, now);
+        }
+        let breakers = if tick.early {
             Vec::new()
         } else {
             self.breakers
-                .tick(&samples.clusters, samples.interval, now, samples.jitter())
+                .tick(&tick.clusters, tick.interval, now, tick.jitter())
         };
-        self.observe_pods(samples, now);
+        self.observe_pods(tick, now);
         let mut judged = Vec::from_iter(
             self.members
                 .values_mut()
-                .map(|member| member.judge(samples, now)),
+                .map(|member| member.judge(tick, now)),
         );
-        self.watch_hosts(samples, &judged, now);
-        if !samples.early {
-            self.decide(samples, &mut judged, now);
+        self.watch_hosts(tick, &judged, now);
+        if !tick.early {
+            self.decide(tick, &mut judged, now);
         }
         let permits = self.permits(&judged, now);
         let common = Circumstances {
             now,
-            jitter: samples.jitter(),
+            jitter: tick.jitter(),
             confirmed: None,
-            unseen: samples.unseen,
-            outside: samples.outside,
+            unseen: tick.unseen,
+            outside: tick.outside,
         };
         let members = self.members.iter().zip(judged).zip(permits);
         let proposals = members.filter_map(|(((name, member), assessment), permit)| {
             let event = match assessment {
                 Some(assessment) => Event::Judged { assessment, permit },
-                None if samples.early => return None,
+                None if tick.early => return None,
                 None => Event::Clock,
             };
             let circumstances = Circumstances {
-                confirmed: samples.confirmed.get(name).copied(),
+                confirmed: tick.confirmed.get(name).copied(),
                 ..common
             };
             let mut proposal = self.propose(name, member, event, &circumstances);
@@ -354,7 +336,7 @@ impl Fleet {
         proposal
     }
 
-    fn decide(&mut self, samples: &Samples, judged: &mut [Option<Assessment>], now: Moment) {
+    fn decide(&mut self, tick: &Tick, judged: &mut [Option<Assessment>], now: Moment) {
         self.find_stranded_peers(now);
         let holds = Vec::from_iter(self.members.iter().map(|(service, member)| {
             member.terms.within?;
@@ -362,10 +344,10 @@ impl Fleet {
                 policy: &member.spec.rules,
                 now,
                 circuits: self.circuits(member),
-                unseen: samples.unseen,
+                unseen: tick.unseen,
                 outside: Outside {
                     capacity: self.capacity(service, member),
-                    ..member.outside(samples.outside, now)
+                    ..member.outside(tick.outside, now)
                 },
                 permit: None,
                 confidence: None,
@@ -387,10 +369,10 @@ impl Fleet {
         }
     }
 
-    fn watch_hosts(&mut self, samples: &Samples, judged: &[Option<Assessment>], now: Moment) {
-        self.hosts.clone_from(&samples.hosts);
+    fn watch_hosts(&mut self, tick: &Tick, judged: &[Option<Assessment>], now: Moment) {
+        self.hosts.clone_from(&tick.hosts);
         for (member, assessment) in self.members.values_mut().zip(judged) {
-            member.observe_hosts(samples, *assessment, now);
+            member.observe_hosts(tick, *assessment, now);
         }
     }
 

@@ -1,4 +1,4 @@
-//! The first stage: what has happened. Its input is the [`Samples`] of one tick. It sets aside the requests that cannot
+//! The first stage: what has happened. Its input is the [`Tick`] of one tick. It sets aside the requests that cannot
 //! be compared, keeps the rest in windows and tables, and runs the [detectors](crate::detect) on them. Its output is a
 //! raw judgement, and the [`Observations`] that all later stages read.
 
@@ -38,7 +38,7 @@ use contract::Contract;
 use critical::CriticalRoutes;
 use evidence::EvidenceStage;
 use hosts::HostWatch;
-pub use input::{PodState, ReleaseSamples, RouteSamples, Samples};
+pub use input::{PodState, ReleaseSamples, RouteSamples, Tick};
 pub(crate) use judging::add_finding;
 use routing::RoutingWatch;
 use slowness::Slowness;
@@ -168,12 +168,7 @@ impl Observations {
             .observe(&view.spec.rules.guardrails, readings, has_users, now);
     }
 
-    pub(crate) fn observe_routing(
-        &mut self,
-        view: ReleaseView<'_>,
-        samples: &Samples,
-        now: Moment,
-    ) {
+    pub(crate) fn observe_routing(&mut self, view: ReleaseView<'_>, samples: &Tick, now: Moment) {
         self.routing
             .observe(view.service, samples, view.release, view.spec, now);
     }
@@ -182,7 +177,7 @@ impl Observations {
     pub(crate) fn observe_hosts(
         &mut self,
         view: ReleaseView<'_>,
-        samples: &Samples,
+        samples: &Tick,
         assessment: Option<Assessment>,
         now: Moment,
     ) {

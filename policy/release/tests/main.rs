@@ -1,7 +1,6 @@
 //! Releases in simulated worlds.
 #![cfg(not(target_arch = "wasm32"))]
 
-mod fingerprint;
 mod healthy_days;
 mod moved_requests;
 mod random;

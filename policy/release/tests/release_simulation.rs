@@ -126,9 +126,6 @@ impl Service {
             outside: Outside::default(),
         };
         let (release, actions) = step(&self.release, &event, &context, Evidence::default());
-        if !actions.is_empty() {
-            crate::fingerprint::record(&actions, &release);
-        }
         self.release = release;
         if actions.contains(&Action::ForgetEvidence) {
             self.judge.forget();

@@ -15,7 +15,7 @@ use ombre_plan::share::Share;
 use ombre_release::calendar::Blackout;
 use ombre_release::duration::{Millis, Moment};
 use ombre_release::fleet::{
-    Attempt, Circumstances, Fleet, Proposal, ReleaseSamples, ReleaseSpec, Samples,
+    Attempt, Circumstances, Fleet, Proposal, ReleaseSamples, ReleaseSpec, Tick,
 };
 use ombre_release::guardrail::{Guardrail, GuardrailLimits, OnBreach, OnMissing, Reading};
 use ombre_release::machine::{
@@ -181,7 +181,6 @@ impl World {
 
     fn accept(&mut self, proposals: &[Proposal]) {
         for proposal in proposals {
-            crate::fingerprint::record(&(&proposal.event, &proposal.actions), &proposal.after);
             self.fleet.accept(proposal);
             let alerts = proposal.actions.iter().filter_map(|action| match action {
                 Action::Alert(alert) => Some(*alert),
@@ -290,7 +289,7 @@ impl World {
                 stable,
                 critical: BTreeMap::new(),
             };
-            let samples = Samples {
+            let samples = Tick {
                 hosts: self.known_hosts(),
                 outcomes: self.outcomes(&both.candidate),
                 releases: (0..self.services)
@@ -300,7 +299,7 @@ impl World {
                 unseen: self.unseen,
                 outside: self.circumstances().outside,
                 guardrails: self.readings(),
-                ..Samples::default()
+                ..Tick::default()
             };
             let ticked = self.fleet.tick(&samples, self.circumstances().now);
             self.accept(&ticked.proposals);

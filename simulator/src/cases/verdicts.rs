@@ -10,6 +10,7 @@ mod encodings;
 mod graphql;
 mod grpc;
 mod json;
+mod recordings;
 mod statuses;
 mod traffic;
 

@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, bail, ensure};
 use ombre_envoy::requirements::OLDEST_MINOR;
 use rustix::process::{Pid, Signal, kill_process};
+use which::which;
 
 /// The oldest Envoy that runs the filter.
 const OLDEST: (u32, u32) = (1, OLDEST_MINOR);
@@ -26,7 +27,7 @@ pub fn find(remark: impl Fn(&str)) -> anyhow::Result<PathBuf> {
     if let Some(path) = env::var_os("ENVOY_PATH").filter(|it| !it.is_empty()) {
         return checked(path.into()).context("ENVOY_PATH cannot be used");
     }
-    let of_func_e = on_path("func-e").map(|func_e| {
+    let of_func_e = which("func-e").ok().map(|func_e| {
         remark("locating Envoy with func-e, which downloads it if needed");
         let asked = Command::new(func_e)
             .arg("which")
@@ -36,7 +37,10 @@ pub fn find(remark: impl Fn(&str)) -> anyhow::Result<PathBuf> {
         checked(String::from_utf8(asked.stdout)?.trim().into())
     });
     let mut reasons = String::new();
-    for found in of_func_e.into_iter().chain(on_path("envoy").map(checked)) {
+    for found in of_func_e
+        .into_iter()
+        .chain(which("envoy").ok().map(checked))
+    {
         match found {
             Ok(path) => return Ok(path),
             Err(error) => reasons += &format!("{error:#}; "),
@@ -46,12 +50,6 @@ pub fn find(remark: impl Fn(&str)) -> anyhow::Result<PathBuf> {
     bail!(
         "{reasons}no Envoy {major}.{minor} or later was found: install func-e (https://func-e.io) and run `func-e use {NEWEST}`, or set ENVOY_PATH"
     )
-}
-
-fn on_path(name: &str) -> Option<PathBuf> {
-    let folders = env::var_os("PATH")?;
-    let mut paths = env::split_paths(&folders).map(|folder| folder.join(name));
-    paths.find(|path| path.is_file())
 }
 
 fn checked(path: PathBuf) -> anyhow::Result<PathBuf> {

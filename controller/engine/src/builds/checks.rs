@@ -57,7 +57,11 @@ impl Engine {
                     self.check_peers((service, &spec), slots, request)?;
                 }
                 let lag = SYNC_LAG.max(spec.settings.evidence.interval.saturating_mul(3));
-                if !request.force && self.lacks_changes(service, self.now().before(lag)) {
+                if !request.force
+                    && self
+                        .sync_logs
+                        .lacks_changes(service, self.now().before(lag))
+                {
                     return Err(BuildError::Unsynced(slots.spare.name.clone()));
                 }
                 self.check_reachable(compiled, service, &spec)?;
@@ -239,7 +243,7 @@ impl Engine {
     fn check_home(&self, service: &str, slots: &Slots) -> Result<(), BuildError> {
         if !slots.is_away() {
             Ok(())
-        } else if slots.can_undo() && self.is_expected_home(service, slots)
+        } else if slots.can_undo() && self.jobs.is_expected_home(service, slots, self.now())
             || slots.job_table().is_regrouping(self.now())
         {
             Err(BuildError::Homecoming(slots.names().stable))

@@ -36,7 +36,9 @@ impl Engine {
         if self.end_terminated(request).await? {
             return Ok(());
         }
-        self.terminated.insert(service.clone(), request.clone());
+        self.jobs
+            .terminated
+            .insert(service.clone(), request.clone());
         Err(BuildError::RollingBack(
             self.slots(service)?.1.spare.to_string(),
         ))
@@ -44,9 +46,9 @@ impl Engine {
 
     /// Goes on with the jobs whose users had yet to try home.
     pub(crate) async fn follow_terminated(&mut self) {
-        for (service, request) in std::mem::take(&mut self.terminated) {
+        for (service, request) in std::mem::take(&mut self.jobs.terminated) {
             if matches!(self.end_terminated(&request).await, Ok(false)) {
-                self.terminated.insert(service, request);
+                self.jobs.terminated.insert(service, request);
             }
         }
     }

@@ -3,7 +3,7 @@
 use ombre_api::builds::BuildsStatus;
 use ombre_release::builds::Slots;
 use ombre_release::duration::{Millis, Moment};
-use ombre_release::jobs::{Effect, Event, JobTable, LEASE, RollbackCause};
+use ombre_release::jobs::{Effect, Event, JobTable, RollbackCause};
 use ombre_release::machine::{Command, CommandRequest, Expected, Release};
 use ombre_status::jobs as sentences;
 use ombre_status::roll::interruption_alert;
@@ -169,11 +169,11 @@ impl Engine {
 
     pub(super) fn step_jobs(&mut self, service: &str, slots: &Slots, event: Event<'_>) -> JobStep {
         let now = self.now();
-        self.heartbeats.observe(now);
+        self.jobs.heartbeats.observe(now);
         let mut facts = slots.job_facts(
             self.release(service),
             &self.handle.signals(service),
-            self.heartbeats.liveness(service),
+            self.jobs.heartbeats.liveness(service),
         );
         if let Some(member) = self.fleet.member(service) {
             facts.takeover = self.takeover(service, member, slots);
@@ -201,15 +201,6 @@ impl Engine {
             Some(cause) => self.take_over(request, cause).await,
             None => Ok(()),
         }
-    }
-
-    /// Whether a pipeline may be about to deploy the stable build to home. Separate commands are heard by their build.
-    pub(super) fn is_expected_home(&self, service: &str, slots: &Slots) -> bool {
-        let liveness = self.heartbeats.liveness(service);
-        let is_shipped =
-            |build| slots.job_table().expects_job(build, &liveness) || liveness.has(build);
-        self.now().since(slots.changed_at()) < LEASE
-            || slots.stable.build.as_deref().is_some_and(is_shipped)
     }
 
     pub(super) async fn store_step(

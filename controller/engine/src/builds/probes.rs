@@ -3,8 +3,6 @@
 
 use ombre_api::new_entry::{BuildDetail, Evacuation};
 use ombre_evidence::outcomes::Reported;
-use ombre_plan::document::Revision;
-use ombre_plan::token::TokenHash;
 use ombre_release::builds::{Probing, Readiness, Signals, Slots, Usage};
 use ombre_release::duration::Millis;
 use ombre_release::jobs::Stage;
@@ -68,23 +66,6 @@ impl Engine {
         });
         let changes = changes.collect();
         self.update_builds(compiled, changes).await;
-    }
-
-    /// The revision that a smoke test waits for. Later ones, such as those of a failover, must not keep it waiting.
-    pub(super) fn revision_with_token(
-        &mut self,
-        service: &str,
-        hash: TokenHash,
-    ) -> Option<Revision> {
-        let newest = (hash, self.publisher.status().active.map(|it| it.revision));
-        let first = self
-            .smoke_revisions
-            .entry(service.to_owned())
-            .or_insert(newest);
-        if first.0 != hash {
-            *first = newest;
-        }
-        first.1
     }
 
     fn move_pages(&self, service: &str, slots: &Slots) -> Option<Slots> {

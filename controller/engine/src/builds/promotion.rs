@@ -90,7 +90,8 @@ impl Engine {
         } else if self.now().since(runtime.overridden) < member.terms.watch {
             Some("it has been watched without the override".to_owned())
         } else {
-            self.lacks_changes(service, runtime.metrics.moved)
+            self.sync_logs
+                .lacks_changes(service, runtime.metrics.moved)
                 .then(|| "its store has applied the sync log".to_owned())
         }
     }

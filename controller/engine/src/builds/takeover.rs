@@ -23,11 +23,7 @@ impl Engine {
             .filter(|(_, peer)| !peer.release.is_out());
         let of_peers = running.map(|(name, peer)| {
             let slots = self.slots(name).ok().map(|(_, slots)| slots);
-            let orphaned = slots.as_ref().filter(|slots| {
-                let (build, liveness) =
-                    (slots.spare.build.as_deref(), self.heartbeats.liveness(name));
-                build.is_some_and(|it| slots.job_table().is_orphaned(it, &liveness))
-            });
+            let orphaned = slots.as_ref().filter(|it| self.jobs.is_orphaned(name, it));
             takeover_of(peer, orphaned)
         });
         of_peers.fold(takeover_of(own, Some(slots)), Takeover::min)
@@ -123,7 +119,8 @@ impl Engine {
             && !request.request.force
             && slots.is_away()
             && slots.usage == Usage::Previous
-            && !(slots.is_spare_failing(now) || self.is_expected_home(service, &slots))
+            && !(slots.is_spare_failing(now)
+                || self.jobs.is_expected_home(service, &slots, self.now()))
             && slots
                 .after(&request.request, self.release(service), now)
                 .is_ok_and(|it| it.is_some())

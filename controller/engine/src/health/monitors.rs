@@ -11,7 +11,7 @@ use ombre_plan::outcomes::Flow;
 use ombre_plan::share::Share;
 use ombre_release::caveats::Detour;
 use ombre_release::duration::{Millis, Moment};
-use ombre_release::fleet::{Fleet, Samples};
+use ombre_release::fleet::{Fleet, Tick};
 use ombre_release::health::{
     Health, MemberCandidate, Monitor, Oversight, ServiceHealth, VersionRecord,
 };
@@ -201,7 +201,7 @@ impl Monitors {
     }
 
     /// Adds the requests of a whole tick to the split of each release.
-    pub(crate) fn observe_splits(&mut self, fleet: &Fleet, samples: &Samples) {
+    pub(crate) fn observe_splits(&mut self, fleet: &Fleet, samples: &Tick) {
         self.splits
             .retain(|service, _| fleet.member(service).is_some());
         for (service, member) in fleet.members() {

@@ -13,9 +13,9 @@ fn recorded(candidate: Sample, stable: Sample) -> SeriesRecorder {
         stable,
         critical: BTreeMap::new(),
     };
-    let samples = Samples {
+    let samples = Tick {
         releases: [("shop".to_owned(), of_shop)].into(),
-        ..Samples::default()
+        ..Tick::default()
     };
     let recorder = SeriesRecorder::default();
     for second in 1..=1201 {
@@ -75,7 +75,7 @@ fn points_outlast_their_release() {
     for (second, is_kept) in [(1300, true), (2200, false)] {
         recorder.add(
             &Fleet::default(),
-            &Samples::default(),
+            &Tick::default(),
             BEGUN.after(Millis::from_secs(second)),
         );
         assert_eq!(!recorder.recent("shop").0.is_empty(), is_kept);

@@ -1,7 +1,7 @@
 use ombre_delivery::testing::{compiled_of, text};
 use ombre_plan::share::Share;
 use ombre_release::duration::{Millis, Moment};
-use ombre_release::fleet::{Circumstances, ReleaseSamples, Samples};
+use ombre_release::fleet::{Circumstances, ReleaseSamples, Tick};
 use ombre_release::machine::{
     Command, CommandRequest, DecisionId, Event, Expected, Jitter, Outside,
 };
@@ -26,10 +26,10 @@ fn tick(second: u64, (requests, errors): (u64, u64), millis: u64) -> Line {
     let samples: ReleaseSamples = serde_json::from_value(samples).unwrap();
     Line {
         at: Moment::from_unix_millis(second * 1000),
-        input: Input::Tick(Samples {
+        input: Input::Tick(Tick {
             interval: Millis::from_secs(1),
             releases: [("shop".to_owned(), samples)].into(),
-            ..Samples::default()
+            ..Tick::default()
         }),
     }
 }
@@ -153,4 +153,17 @@ fn fail_back_ends_as_recorded_or_at_once() {
     };
     let weight = Command::SetWeight(Share::FULL);
     assert_eq!(moves(lines(&mut simulation, event(8, resume(weight)))), 1);
+}
+
+#[test]
+fn sample_in_a_recording_of_0_7_0_is_read_as_a_sample() {
+    let rows = json!({ "candidate": [], "stable": [] });
+    let outcomes = json!({ "shop": rows, "shop sampled": rows, "shop client errors": rows });
+    let line = json!({ "at": 1000, "tick": { "outcomes": outcomes } });
+    let Input::Tick(tick) = serde_json::from_value::<Line>(line).unwrap().input else {
+        panic!("no tick");
+    };
+    for of_kind in [tick.outcomes, tick.sampled, tick.statuses] {
+        assert_eq!(Vec::from_iter(of_kind.keys()), ["shop"]);
+    }
 }

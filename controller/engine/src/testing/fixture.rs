@@ -220,23 +220,13 @@ impl Fixture {
             .collect(&request, &engine.envoys, &engine.clock, patience)
             .await;
         let pause = engine.tick(collected).await;
-        while engine
-            .replicas
-            .values()
-            .flat_map(|it| &it.round)
-            .any(|it| it.applier.is_running())
-            || engine
-                .runtimes
-                .values()
-                .flat_map(|it| &it.drain)
-                .any(|it| it.applier.is_running())
-        {
+        while engine.sync_logs.is_applying() {
             sleep(Duration::from_millis(1)).await;
         }
         while let Ok(message) = engine.inbox.try_recv() {
             engine.receive(message).await;
         }
-        engine.heartbeats.observe(engine.now());
+        engine.jobs.heartbeats.observe(engine.now());
         pause
     }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use ombre_delivery::testing::{compiled_of, text};
 use ombre_release::duration::{Millis, Moment};
-use ombre_release::fleet::{Circumstances, Fleet, Member, ReleaseSamples, Samples};
+use ombre_release::fleet::{Circumstances, Fleet, Member, ReleaseSamples, Tick};
 use ombre_release::machine::{
     Circuits, Command, CommandRequest, Event, Expected, Hold, HostStatus, Jitter, Outside, Release,
 };
@@ -93,7 +93,7 @@ impl Story {
         &mut self,
         millis: u64,
         outcomes: &Outcomes,
-        edit: impl FnOnce(&mut Samples),
+        edit: impl FnOnce(&mut Tick),
     ) {
         let rows = [&outcomes.candidate, &outcomes.stable];
         let totals = rows.map(|rows| Sample::fresh(rows.iter().collect()));
@@ -107,7 +107,7 @@ impl Story {
         &mut self,
         millis: u64,
         [candidate, stable]: [Sample; 2],
-        edit: impl FnOnce(&mut Samples),
+        edit: impl FnOnce(&mut Tick),
     ) {
         self.now = self.now.after(Millis::new(millis));
         let samples = ReleaseSamples {
@@ -115,7 +115,7 @@ impl Story {
             stable,
             critical: BTreeMap::new(),
         };
-        let mut samples = Samples {
+        let mut samples = Tick {
             interval: Millis::from_secs(1),
             releases: [("shop".to_owned(), samples)].into(),
             hosts: self
@@ -124,7 +124,7 @@ impl Story {
                 .into_iter()
                 .collect(),
             outside: self.circumstances().outside,
-            ..Samples::default()
+            ..Tick::default()
         };
         edit(&mut samples);
         let ticked = self.fleet.tick(&samples, self.now);

@@ -196,7 +196,12 @@ async fn what_is_logged_after_the_switch_is_brought_over_until_the_candidate_wri
     fixture.tick().await;
     logged(&fixture, "poison", 1);
     let ended = |it: &Fixture| {
-        let mut rounds = it.engine.replicas.values().flat_map(|it| &it.round);
+        let mut rounds = it
+            .engine
+            .sync_logs
+            .replicas
+            .values()
+            .flat_map(|it| &it.round);
         rounds.any(|round| !round.applier.is_running()) && waiting(it) == 1
     };
     until(&mut fixture, ended).await;
@@ -217,7 +222,7 @@ async fn what_is_logged_after_the_switch_is_brought_over_until_the_candidate_wri
     for _ in 0..3 {
         fixture.tick().await;
     }
-    assert!(fixture.engine.replicas.is_empty());
+    assert!(fixture.engine.sync_logs.replicas.is_empty());
     assert_eq!(waiting(&fixture), 1);
     assert_eq!(fail_back(&mut fixture).await, PhaseName::FailedBack);
     assert_eq!(shared.lock().unwrap().newest["its own"], 3);

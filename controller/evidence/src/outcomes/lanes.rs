@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::mem::take;
 
-use ombre_plan::outcomes::sample_of;
+use ombre_plan::outcomes::TallyKind;
 use ombre_release::caveats::Omissions;
 use ombre_release::duration::Moment;
 use ombre_release::fleet::Member;
@@ -59,10 +59,12 @@ impl LaneTallies {
             .moved()
             .map(|(version, batch)| (LaneKey::MovedFrom(version.to_owned()), batch));
         for (key, batch) in colors.chain(moved) {
-            if batch.service(service).next().is_some() {
+            if batch.has_service(service) {
                 let lane = self.lanes.entry(key).or_default();
-                lane.totals.add_batch(service, spec, batch, str::to_owned);
-                lane.sample.add_batch(service, spec, batch, sample_of);
+                lane.totals
+                    .add_batch(service, spec, batch, TallyKind::Requests);
+                lane.sample
+                    .add_batch(service, spec, batch, TallyKind::Sample);
             }
         }
     }

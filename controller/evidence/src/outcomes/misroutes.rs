@@ -161,13 +161,13 @@ impl MisroutedCount {
 
 #[cfg(test)]
 mod tests {
-    use ombre_plan::outcomes::{Fingerprint, FlowName, Latency, elsewhere_of};
+    use ombre_plan::outcomes::{Fingerprint, FlowName, Latency, TallyKind};
 
     use super::*;
 
     /// A report with 100 requests for v2, of which ten are sampled. `astray` of those have failed at `shop`.
     fn report(node: &str, astray: usize) -> MisroutedRequests {
-        let (mut traffic, reached) = (Traffic::default(), elsewhere_of("shop"));
+        let (mut traffic, reached) = (Traffic::default(), TallyKind::Elsewhere.name("shop"));
         let own = FlowName::new("shop", "v2", 0);
         traffic.count(own, 100);
         for at in 0..10 {

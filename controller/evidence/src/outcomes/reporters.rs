@@ -85,8 +85,8 @@ impl Reported {
         traffic.flat_map(move |it| it.of(service))
     }
 
-    pub fn bodies(&self) -> &[SampledBody] {
-        self.batch.bodies()
+    pub fn take_bodies(&mut self) -> Vec<SampledBody> {
+        self.batch.take_bodies()
     }
 
     pub fn contexts(&self, service: &str) -> ContextCounts {

@@ -1,6 +1,6 @@
 //! From the tallies of all Envoys to the rows by which a release is judged.
 
-use ombre_plan::outcomes::{Batch, NamedUnits, Tally, build_tag};
+use ombre_plan::outcomes::{Batch, NamedUnits, Tally, TallyKind, build_tag};
 use ombre_release::fleet::ReleaseSpec;
 use ombre_release::samples::{Details, EnvoyOutcomes, Outcomes, Row, rows_of};
 
@@ -30,9 +30,9 @@ struct EnvoyTallies {
 impl ReleaseTallies {
     /// Adds the requests of this service. Those of an earlier build of the candidate say nothing about this one.
     pub(crate) fn add(&mut self, service: &str, spec: &ReleaseSpec, new: &Reported) {
-        self.add_named(service, spec, new, str::to_owned);
+        self.add_kind(service, spec, new, TallyKind::Requests);
         for (node, batch) in new.envoys.iter() {
-            for (is_candidate, tally) in sides(batch, service, spec, str::to_owned) {
+            for (is_candidate, tally) in sides(batch, service, spec, TallyKind::Requests) {
                 let Some(own) = self.envoys.entry(node) else {
                     break;
                 };
@@ -49,15 +49,15 @@ impl ReleaseTallies {
         }
     }
 
-    /// The same for the requests that reports have under another name than their version's.
-    pub(crate) fn add_named(
+    /// The same for the requests in the tallies of one kind.
+    pub(crate) fn add_kind(
         &mut self,
         service: &str,
         spec: &ReleaseSpec,
         new: &Reported,
-        name: fn(&str) -> String,
+        kind: TallyKind,
     ) {
-        self.add_batch(service, spec, &new.batch, name);
+        self.add_batch(service, spec, &new.batch, kind);
     }
 
     pub(super) fn add_batch(
@@ -65,9 +65,9 @@ impl ReleaseTallies {
         service: &str,
         spec: &ReleaseSpec,
         batch: &Batch,
-        name: fn(&str) -> String,
+        kind: TallyKind,
     ) {
-        for (is_candidate, tally) in sides(batch, service, spec, name) {
+        for (is_candidate, tally) in sides(batch, service, spec, kind) {
             let sum = if is_candidate {
                 &mut self.candidate
             } else {
@@ -110,13 +110,13 @@ fn sides<'b>(
     batch: &'b Batch,
     service: &str,
     spec: &ReleaseSpec,
-    name: fn(&str) -> String,
+    kind: TallyKind,
 ) -> impl Iterator<Item = (bool, &'b Tally)> {
     let attempt = &spec.attempt;
-    let (candidate, stable) = (name(&attempt.candidate), name(&attempt.stable));
+    let (candidate, stable) = (&attempt.candidate, &attempt.stable);
     let own_build = build_tag(attempt.build_id.as_deref());
     batch
-        .service(service)
+        .tallies(service, kind)
         .filter_map(move |(version, build, tally)| {
             let is_candidate = version == candidate && build == own_build;
             (is_candidate || version == stable).then_some((version != stable, tally))

@@ -2,7 +2,9 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use ombre_language::load::load_text;
-use ombre_plan::outcomes::{Batch, Ending, Latency, Outcome, Report, ReportHead, build_tag};
+use ombre_plan::outcomes::{
+    Batch, Ending, Latency, Outcome, Report, ReportHead, TallyKind, build_tag,
+};
 use ombre_release::duration::Moment;
 use ombre_release::samples::Counts;
 
@@ -130,7 +132,12 @@ fn busy_report(envoy: u64, routes: std::ops::Range<u64>) -> Vec<u8> {
             minted: number % 3 == 0,
             shape: Some(Shape::new(Content::Json, false, number)),
         };
-        batch.add_detailed(("shop", "v2", build_tag(Some("b"))), &outcome, details);
+        batch.add_detailed(
+            TallyKind::Requests,
+            ("shop", "v2", build_tag(Some("b"))),
+            &outcome,
+            details,
+        );
     }
     Report { head, batch }.encode()
 }

@@ -6,6 +6,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use backon::{BackoffBuilder, ExponentialBuilder};
 use futures_util::StreamExt;
 use futures_util::future::join_all;
 use kube::api::{Api, ApiResource, GroupVersionKind};
@@ -24,8 +25,10 @@ use crate::objects::Listing;
 const WATCH_SECONDS: u32 = 50;
 /// A connection that is silent for longer is dead.
 pub(super) const SILENCE: Duration = Duration::from_secs(60);
-const FIRST_PAUSE: Duration = Duration::from_millis(250);
-const LONGEST_PAUSE: Duration = Duration::from_secs(8);
+const BACKOFF: ExponentialBuilder = ExponentialBuilder::new()
+    .with_min_delay(Duration::from_millis(250))
+    .with_max_delay(Duration::from_secs(8))
+    .without_max_times();
 
 /// An event of a watch, or why there is none.
 pub(super) type Update = Result<Event<Object>, String>;
@@ -122,7 +125,7 @@ async fn follow(
     let config = watcher::Config::default()
         .timeout(WATCH_SECONDS)
         .labels(selector);
-    let mut pause = FIRST_PAUSE;
+    let mut pauses = BACKOFF.build();
     // The last failure since the last complete list. A repetition wakes no subscriber.
     let mut known = None;
     loop {
@@ -140,10 +143,9 @@ async fn follow(
                 end => break end.and_then(Result::err),
             }
         };
-        pause = match begun.elapsed() > SILENCE {
-            true => FIRST_PAUSE,
-            false => LONGEST_PAUSE.min(pause * 2),
-        };
+        if begun.elapsed() > SILENCE {
+            pauses = BACKOFF.build();
+        }
         let text = error.as_ref().map(ToString::to_string);
         match error {
             _ if text == known => {}
@@ -165,6 +167,6 @@ async fn follow(
             error => debug!(kind = kind.name, ?error, "watch closed; relisting"),
         }
         known = text;
-        sleep(pause).await;
+        sleep(pauses.next().unwrap_or_default()).await;
     }
 }

@@ -272,6 +272,22 @@ impl StoreAccess {
         written.map_err(|error| StoreUnavailable(error.to_string()))
     }
 
+    /// [`Self::read`] off the async threads.
+    pub async fn read_async<T: Send + 'static>(
+        self: &Arc<Self>,
+        work: impl FnOnce(&Store) -> Result<T, StoreError> + Send + 'static,
+    ) -> Result<T, StoreUnavailable> {
+        self.run(|store| store.read(work)).await
+    }
+
+    /// [`Self::write`] off the async threads.
+    pub async fn write_async<T: Send + 'static>(
+        self: &Arc<Self>,
+        work: impl FnOnce(&Store) -> Result<T, StoreError> + Send + 'static,
+    ) -> Result<T, StoreUnavailable> {
+        self.run(|store| store.write(work)).await
+    }
+
     /// Uses the store off the async threads.
     pub async fn run<T: Send + 'static>(
         self: &Arc<Self>,

@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::ensure;
+use backon::{BackoffBuilder, ExponentialBuilder};
 use ombre_runtime::event_bus::BusEvent;
 use ombre_runtime::http_clients::Clients;
 use ombre_runtime::http_clients::address::origin;
@@ -159,8 +160,12 @@ impl Webhook {
 
     /// Sends one JSON object, again until it is accepted or given up. Whether it was accepted.
     pub(crate) async fn deliver(&self, body: &str) -> bool {
-        let mut pause = FIRST_PAUSE;
-        for attempt in 1..=TRIES {
+        let backoff = ExponentialBuilder::new()
+            .with_min_delay(FIRST_PAUSE)
+            .with_factor(3.0);
+        for (attempt, pause) in
+            (1..=TRIES).zip(backoff.without_max_times().without_max_delay().build())
+        {
             let request = signed(&self.client, self.url.clone(), self.secret.as_ref(), body);
             let Err(rejected) = rejection::send(request).await else {
                 self.count(DeliveryResult::Taken, 1);
@@ -174,7 +179,6 @@ impl Webhook {
                 break;
             }
             sleep(pause.max(self.sink.pace()).max(rejected.retry_after)).await;
-            pause *= 3;
         }
         self.count(DeliveryResult::GivenUp, 1);
         false

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use ombre_engine::recording::{Input, Line};
 use ombre_release::duration::Moment;
-use ombre_release::fleet::{ReleaseSamples, Samples};
+use ombre_release::fleet::{ReleaseSamples, Tick};
 use ombre_release::samples::Sample;
 use serde::Deserialize;
 
@@ -38,9 +38,9 @@ pub(super) fn read(text: &str) -> serde_json::Result<(Line, Option<String>)> {
         stable,
         critical: BTreeMap::new(),
     };
-    let input = Input::Tick(Samples {
+    let input = Input::Tick(Tick {
         releases: [(service.clone(), samples)].into(),
-        ..Samples::default()
+        ..Tick::default()
     });
     Ok((Line { at, input }, Some(service)))
 }

@@ -9,7 +9,7 @@ use crate::route_apis::RouteRequest;
 use crate::snapshot::PlanSnapshot;
 use crate::targeting::KnownClient;
 use crate::trace::Trace;
-use crate::verdict::{Edit, Routed, Verdict};
+use crate::verdict::{HeaderEdit, Routed, Verdict};
 
 impl PlanSnapshot {
     /// The decision at each service behind that of a request, the nearest first. It assumes a `GET` that carries nothing
@@ -20,7 +20,7 @@ impl PlanSnapshot {
         };
         let mut baggage = Vec::from_iter(routed.request.all(Field::Baggage)).join(&b',');
         routed.write(|edit| {
-            if let Edit::Set("baggage", value) = edit {
+            if let HeaderEdit::Set("baggage", value) = edit {
                 value.clone_into(&mut baggage);
             }
         });

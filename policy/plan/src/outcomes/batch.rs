@@ -2,22 +2,23 @@
 
 mod bodies;
 mod chains;
+mod wire;
 
-use serde::{Deserialize, Serialize};
-
-use super::sample::is_sample;
-use super::{NamedUnits, Outcome, OutcomeDetails, Tally, Traffic};
+use super::{NamedUnits, Outcome, OutcomeDetails, Signal, Tally, Traffic};
 pub(super) use bodies::take_bodies;
 pub use bodies::{Payload, SampledBody, StreamState};
 pub(super) use chains::ChainCounts;
+pub(super) use wire::EntryReader;
 
 const LONGEST_ZONE: usize = 128;
 
 /// The requests that ended since the last report.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Batch {
-    /// Sorted by their ids, each once.
+    /// Sorted by their ids and kinds, each once.
     pub(super) versions: Vec<VersionTally>,
+    /// With their services. Sorted, each once.
+    pub(super) signals: Vec<(String, Signal)>,
     pub(super) zone: String,
     /// `None` if no filter that monitors has counted it.
     pub(super) traffic: Option<Traffic>,
@@ -40,10 +41,26 @@ pub(super) enum Format {
     Structured = 5,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// Which of a version's requests a tally has.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum TallyKind {
+    /// All that it was chosen for.
+    Requests,
+    /// Those of some users once more. Their routes are [labels](super::SampleLabel).
+    Sample,
+    /// The other client errors among those. Their routes are [labels](super::StatusLabel).
+    Statuses,
+    /// Those that a test has diverted to it.
+    Diverted,
+    /// Those that Envoy has routed outside its service.
+    Elsewhere,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct VersionTally {
-    pub(super) service: String,
-    pub(super) version: String,
+    service: String,
+    version: String,
+    kind: TallyKind,
     build: u32,
     pub(super) tally: Tally,
 }
@@ -52,25 +69,7 @@ pub(super) struct VersionTally {
 type VersionId<'a> = (&'a str, &'a str, u32);
 
 impl VersionTally {
-    /// Reads one from the start of the bytes.
-    pub(super) fn take(format: Format, bytes: &[u8]) -> Option<(Self, &[u8])> {
-        let (mut version, mut rest) = postcard::take_from_bytes::<Self>(bytes).ok()?;
-        if format >= Format::Detailed {
-            (version.tally.details, rest) = postcard::take_from_bytes(rest).ok()?;
-        }
-        version.tally.is_sample = is_sample(&version.version);
-        Some((version, rest))
-    }
-
-    /// Whether a filter can have written it after these.
-    pub(super) fn may_follow(&self, before: &[Self], is_name: fn(&str) -> bool) -> bool {
-        before.last().is_none_or(|last| last.id() < self.id())
-            && is_name(&self.service)
-            && is_name(&self.version)
-            && self.tally.is_valid(is_name)
-    }
-
-    pub(super) fn id(&self) -> VersionId<'_> {
+    fn id(&self) -> VersionId<'_> {
         (&self.service, &self.version, self.build)
     }
 }
@@ -78,21 +77,44 @@ impl VersionTally {
 impl Batch {
     /// Counts a request.
     pub fn add(&mut self, version: VersionId<'_>, outcome: &Outcome<'_>) {
-        if let Some(tally) = self.tally(version) {
+        self.add_as(TallyKind::Requests, version, outcome);
+    }
+
+    /// Counts a request in a tally of this kind.
+    pub fn add_as(&mut self, kind: TallyKind, version: VersionId<'_>, outcome: &Outcome<'_>) {
+        if let Some(tally) = self.tally(kind, version) {
             tally.add(outcome);
         }
     }
 
-    /// Counts a request with its details.
+    /// The same with its details.
     pub fn add_detailed(
         &mut self,
+        kind: TallyKind,
         version: VersionId<'_>,
         outcome: &Outcome<'_>,
         details: OutcomeDetails,
     ) {
-        if let Some(tally) = self.tally(version) {
+        if let Some(tally) = self.tally(kind, version) {
             tally.add_detailed(outcome, details);
         }
+    }
+
+    /// Adds a signal.
+    pub fn signal(&mut self, service: &str, signal: Signal) {
+        let found = self
+            .signals
+            .binary_search_by(|(name, own)| (name.as_str(), *own).cmp(&(service, signal)));
+        if let Err(at) = found {
+            self.signals.insert(at, (service.to_owned(), signal));
+        }
+    }
+
+    /// The signals of a service.
+    pub fn signals(&self, service: &str) -> impl Iterator<Item = Signal> {
+        let before = self.signals.partition_point(|(name, _)| **name < *service);
+        let own = self.signals.iter().skip(before);
+        own.map_while(move |(name, signal)| (name == service).then_some(*signal))
     }
 
     /// The `node.locality.zone` of the Envoy that counted it; empty without one. Merging does not change it.
@@ -134,18 +156,24 @@ impl Batch {
         self.versions.retain(|version| !version.tally.is_sample);
     }
 
-    /// As [`Tally::merge_totals`], for every version.
+    /// As [`Tally::merge_totals`], for every version, and with the signals.
     pub fn merge_totals(&mut self, other: &Self, named: NamedUnits) {
         for version in other.versions.iter().filter(|it| !it.tally.is_sample) {
-            if let Some(tally) = self.tally(version.id()) {
+            if let Some(tally) = self.tally(version.kind, version.id()) {
                 tally.merge_totals(&version.tally, named);
             }
         }
+        self.merge_signals(other);
     }
 
     /// Adds all requests of another batch.
     pub fn merge(&mut self, other: &Self) {
-        other.versions.iter().for_each(|it| self.merge_version(it));
+        for version in &other.versions {
+            if let Some(tally) = self.tally(version.kind, version.id()) {
+                tally.merge(&version.tally);
+            }
+        }
+        self.merge_signals(other);
         self.merge_chains(&other.chains);
         other.bodies.iter().for_each(|it| self.add_body(it.clone()));
         if let Some(traffic) = &other.traffic {
@@ -155,15 +183,28 @@ impl Batch {
 
     /// The versions of one service, each with its build and its requests.
     pub fn service(&self, name: &str) -> impl Iterator<Item = (&str, u32, &Tally)> {
-        let before = self.versions.partition_point(|it| *it.service < *name);
-        let own = self.versions.iter().skip(before);
-        let own = own.take_while(move |it| it.service == name);
+        self.tallies(name, TallyKind::Requests)
+    }
+
+    /// The same for the tallies of this kind.
+    pub fn tallies(
+        &self,
+        service: &str,
+        kind: TallyKind,
+    ) -> impl Iterator<Item = (&str, u32, &Tally)> {
+        let own = self.of_service(service).filter(move |it| it.kind == kind);
         own.map(|it| (it.version.as_str(), it.build, &it.tally))
+    }
+
+    /// Whether it has any tally of a service.
+    pub fn has_service(&self, name: &str) -> bool {
+        self.of_service(name).next().is_some()
     }
 
     /// Forgets the services whose name `is_kept` refuses.
     pub fn retain_services(&mut self, is_kept: impl Fn(&str) -> bool) {
         self.versions.retain(|version| is_kept(&version.service));
+        self.signals.retain(|(service, _)| is_kept(service));
         self.chains.retain_services(&is_kept);
         self.bodies.retain(|body| is_kept(&body.service));
         if let Some(traffic) = &mut self.traffic {
@@ -171,9 +212,9 @@ impl Batch {
         }
     }
 
-    /// Whether no request is counted, apart from its [traffic](Self::traffic).
+    /// Whether it has no request and no signal, apart from its [traffic](Self::traffic).
     pub const fn is_empty(&self) -> bool {
-        self.versions.is_empty()
+        self.versions.is_empty() && self.signals.is_empty()
     }
 
     /// Whether so many requests of a version have failed that the controller should know at once.
@@ -186,46 +227,32 @@ impl Batch {
         self.versions.iter_mut().for_each(|it| it.tally.trim(named));
     }
 
-    /// Appends its bytes, without its traffic. The bytes of several batches in a row are those of their sum.
-    pub fn encode_into(&self, bytes: &mut Vec<u8>) {
-        self.encode_as(Format::Detailed, bytes);
+    fn of_service(&self, name: &str) -> impl Iterator<Item = &VersionTally> {
+        let before = self.versions.partition_point(|it| *it.service < *name);
+        let own = self.versions.iter().skip(before);
+        own.take_while(move |it| it.service == name)
     }
 
-    /// Adds what [`Batch::encode_into`] wrote, up to any damage.
-    pub fn merge_encoded(&mut self, mut bytes: &[u8]) {
-        while let Some((version, rest)) = VersionTally::take(Format::Detailed, bytes) {
-            self.merge_version(&version);
-            bytes = rest;
+    fn merge_signals(&mut self, other: &Self) {
+        for (service, signal) in &other.signals {
+            self.signal(service, *signal);
         }
     }
 
-    pub(super) fn encode_as(&self, format: Format, bytes: &mut Vec<u8>) {
-        for version in &self.versions {
-            // Writing plain data to memory cannot fail.
-            bytes.extend(postcard::to_vec(version).unwrap_or_default());
-            if format >= Format::Detailed {
-                bytes.extend(postcard::to_vec(&version.tally.details).unwrap_or_default());
-            }
-        }
-    }
-
-    fn merge_version(&mut self, other: &VersionTally) {
-        if let Some(tally) = self.tally(other.id()) {
-            tally.merge(&other.tally);
-        }
-    }
-
-    pub(super) fn tally(&mut self, id: VersionId<'_>) -> Option<&mut Tally> {
-        let found = self.versions.binary_search_by(|it| it.id().cmp(&id));
+    pub(super) fn tally(&mut self, kind: TallyKind, id: VersionId<'_>) -> Option<&mut Tally> {
+        let found = self
+            .versions
+            .binary_search_by(|it| (it.id(), it.kind).cmp(&(id, kind)));
         let at = found.unwrap_or_else(|at| {
             let (service, version, build) = id;
             let mut new = VersionTally {
                 service: service.to_owned(),
                 version: version.to_owned(),
+                kind,
                 build,
                 tally: Tally::default(),
             };
-            new.tally.is_sample = is_sample(version);
+            new.tally.is_sample = kind == TallyKind::Sample;
             self.versions.insert(at, new);
             at
         });

@@ -11,7 +11,7 @@ use super::counting::{CountedService, CountedVersion, CountingOptions, CountingP
 use super::summary::RequestSummary;
 use super::{
     Batch, Ending, ErrorRule, Exemplar, ExpectedChange, Fingerprint, Latency, Outcome,
-    OutcomeDetails, Remark, Remarks, Sampler, Shape, Signal, sample_of, statuses_of,
+    OutcomeDetails, Remark, Remarks, Sampler, Shape, Signal, TallyKind,
 };
 use crate::headers::HeaderMap;
 use crate::json::JsonRules;
@@ -22,8 +22,6 @@ use crate::smoke::SmokeRequest;
 use crate::verdict::{OpenPage, Reason};
 pub use body::BodyCheck;
 pub(crate) use health::HealthSample;
-
-pub(super) const ELSEWHERE: &str = " elsewhere";
 
 /// A request that has not ended: of a counted service, in a measured experiment, or in the sample of its version.
 #[derive(Debug)]
@@ -76,17 +74,6 @@ pub(crate) struct RequestDetails {
     is_compared: bool,
     /// As [`Comparison::closes`](super::Comparison::closes).
     closes: Option<u8>,
-}
-
-/// The name under which a report has the requests for a version that Envoy routed outside its service. No version has
-/// such a name, so earlier controllers skip these requests, whereas they reject a report with an unknown [`Ending`].
-pub fn elsewhere_of(version: &str) -> String {
-    [version, ELSEWHERE].concat()
-}
-
-/// The name under which a report has the requests that a test diverted to this version, as for [`elsewhere_of`].
-pub fn diverted_to(version: &str) -> String {
-    [version, " diverted"].concat()
 }
 
 /// The subset and the host in the name of an Istio cluster. A version serves on every port of its Service.
@@ -270,9 +257,10 @@ impl CountedRequest {
             && !self.is_moved_past_release()
             && self.may_report_path()
             && let Some((service, version)) = self.service.as_ref().zip(self.version())
-            && let Some(tally) =
-                self.part_of(batch)
-                    .tally((&service.name, &version.name, version.build))
+            && let Some(tally) = self.part_of(batch).tally(
+                TallyKind::Requests,
+                (&service.name, &version.name, version.build),
+            )
         {
             tally.offer(ending, Exemplar::REPORTED, || {
                 self.details.summary.exemplar(ending, status, flags())
@@ -292,14 +280,17 @@ impl CountedRequest {
             return;
         };
         let (outcome, details) = self.outcome(ending, Latency::new(micros, service.limit), shape);
-        let diverted = self.is_diverted.then(|| diverted_to(&version.name));
-        let name = diverted.as_deref().unwrap_or(&version.name);
-        let id = (&*service.name, name, version.build);
+        let kind = match self.is_diverted {
+            true => TallyKind::Diverted,
+            false => TallyKind::Requests,
+        };
+        let id = (&*service.name, &*version.name, version.build);
         if self.details.options.is_none() {
             let ending = ending.plain();
-            return batch.add(id, &Outcome { ending, ..outcome });
+            return batch.add_as(kind, id, &Outcome { ending, ..outcome });
         }
-        self.part_of(batch).add_detailed(id, &outcome, details);
+        self.part_of(batch)
+            .add_detailed(kind, id, &outcome, details);
     }
 
     /// Adds it to its version's sample, if the rollout decided that version. Call it after [`Self::count_shaped`].
@@ -336,7 +327,8 @@ impl CountedRequest {
         };
         outcome.route = sampler.label_with(route, ending, remark);
         self.part_of(batch).add_detailed(
-            (&service.name, &sample_of(&version.name), version.build),
+            TallyKind::Sample,
+            (&service.name, &version.name, version.build),
             &outcome,
             details,
         );
@@ -356,8 +348,9 @@ impl CountedRequest {
             ending: Ending::ClientError,
             latency: None,
         };
-        self.part_of(batch).add(
-            (&service.name, &statuses_of(&version.name), version.build),
+        self.part_of(batch).add_as(
+            TallyKind::Statuses,
+            (&service.name, &version.name, version.build),
             &outcome,
         );
     }
@@ -471,8 +464,11 @@ impl CountedRequest {
             ending: ending.unwrap_or(Ending::Misrouted),
             latency: None,
         };
-        let name = elsewhere_of(&version.name);
-        batch.add((&service.name, &name, version.build), &outcome);
+        batch.add_as(
+            TallyKind::Elsewhere,
+            (&service.name, &version.name, version.build),
+            &outcome,
+        );
     }
 
     /// Notes that its version is still working on it.

@@ -5,7 +5,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::batch::{ChainCounts, Format, VersionTally, take_bodies};
+use super::batch::{ChainCounts, EntryReader, Format, take_bodies};
 use super::{Batch, Traffic};
 
 const MAGIC: &[u8] = b"OMBO";
@@ -161,25 +161,24 @@ impl Report {
         if format >= Format::Structured {
             (bodies, rest) = take_bodies(rest, is_name).ok_or(damaged(rest))?;
         }
-        let mut versions: Vec<VersionTally> = Vec::new();
-        while !rest.is_empty() {
-            if versions.len() == MOST_VERSIONS {
-                return Err(ReportError::TooLarge);
-            }
-            let next = VersionTally::take(format, rest);
-            let next = next.filter(|(next, _)| next.may_follow(&versions, is_name));
-            let (next, after) = next.ok_or(damaged(rest))?;
-            versions.push(next);
-            rest = after;
-        }
-        let batch = Batch {
-            versions,
+        let mut batch = Batch {
             zone,
             traffic,
             chains,
             bodies,
+            ..Batch::default()
         };
-        Ok(Self { head, batch })
+        let mut reader = EntryReader::new(format, is_name);
+        for _ in 0..MOST_VERSIONS {
+            if rest.is_empty() {
+                break;
+            }
+            rest = reader.read(rest, &mut batch).ok_or(damaged(rest))?;
+        }
+        match rest.is_empty() {
+            true => Ok(Self { head, batch }),
+            false => Err(ReportError::TooLarge),
+        }
     }
 }
 

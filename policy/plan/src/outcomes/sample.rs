@@ -10,7 +10,6 @@ use super::{Ending, Fingerprint, Remark};
 
 /// The most users of one endpoint in a sample.
 pub const SAMPLED_USERS: usize = 64;
-const SUFFIX: &str = " sampled";
 /// Starts the label of an endpoint that is not established.
 pub(super) const UNPROVEN: char = '?';
 const SLOTS: usize = 4096;
@@ -41,15 +40,6 @@ pub struct Sampler {
 struct Slot {
     last_success: u32,
     established: u32,
-}
-
-/// The name under which a report has the sample of a version, as for [`super::elsewhere_of`].
-pub fn sample_of(version: &str) -> String {
-    [version, SUFFIX].concat()
-}
-
-pub(super) fn is_sample(version: &str) -> bool {
-    version.ends_with(SUFFIX)
 }
 
 impl<'a> SampleLabel<'a> {
@@ -128,7 +118,7 @@ mod tests {
     use wasm_bindgen_test::wasm_bindgen_test as test;
 
     use super::*;
-    use crate::outcomes::{Batch, Outcome, Report};
+    use crate::outcomes::{Batch, Outcome, Report, TallyKind};
 
     #[test]
     fn report_keeps_the_same_users_whatever_their_outcome() {
@@ -149,7 +139,7 @@ mod tests {
                 },
                 latency: None,
             };
-            batch.add(("shop", &sample_of("v2"), 0), &outcome);
+            batch.add_as(TallyKind::Sample, ("shop", "v2", 0), &outcome);
         }
         let report = Report::decode(
             &Report {
@@ -159,7 +149,11 @@ mod tests {
             .encode(),
         )
         .unwrap();
-        let (.., sample) = report.batch.service("shop").next().unwrap();
+        let (.., sample) = report
+            .batch
+            .tallies("shop", TallyKind::Sample)
+            .next()
+            .unwrap();
         let users = sample
             .outcomes()
             .map(|(outcome, _)| outcome.unit.unwrap().get());

@@ -1,9 +1,8 @@
-//! What a report says about a slot beside its requests. A signal travels as an empty tally under a name that no version
-//! has, so earlier controllers skip it. Filters repeat it for as long as it holds.
+//! What a report says about a slot beside its requests. Filters repeat a signal for as long as it holds.
 
 use std::ops::RangeInclusive;
 
-use super::{Batch, build_tag};
+use super::build_tag;
 use crate::probe::Shown;
 
 /// A fact about one slot of a service.
@@ -64,53 +63,5 @@ impl Signal {
     /// [`Self::Streaming`] for the version with this name.
     pub fn streaming(version: &str) -> Self {
         Self::Streaming(build_tag(Some(version)))
-    }
-}
-
-impl Batch {
-    /// Adds a signal.
-    pub fn signal(&mut self, service: &str, signal: Signal) {
-        let name;
-        self.tally(match signal {
-            Signal::Ready(id) => (service, " ready", id),
-            Signal::Unready(id) => (service, " unready", id),
-            Signal::PartlyReady(id) => (service, " partly ready", id),
-            Signal::Busy(tag) => (service, " busy", tag),
-            Signal::Streaming(tag) => (service, " streaming", tag),
-            Signal::Deployed(id) => (service, " deployed", id),
-            Signal::Stale(id) => (service, " stale", id),
-            Signal::Starting(id) => (service, " starting", id),
-            Signal::Pinned => (service, " pinned", 0),
-            Signal::ProbeStatus(id, status) => {
-                name = format!(" status {status}");
-                (service, &name, id)
-            }
-            Signal::Smoke(id, SmokeAnswer::Answered) => (service, " smoke answered", id),
-            Signal::Smoke(id, SmokeAnswer::Served) => (service, " smoke served", id),
-            Signal::Smoke(id, SmokeAnswer::Failed) => (service, " smoke failed", id),
-        });
-    }
-
-    /// The signals of a service.
-    pub fn signals(&self, service: &str) -> impl Iterator<Item = Signal> {
-        self.service(service)
-            .filter_map(|(name, id, _)| match name {
-                " ready" => Some(Signal::Ready(id)),
-                " unready" => Some(Signal::Unready(id)),
-                " partly ready" => Some(Signal::PartlyReady(id)),
-                " busy" => Some(Signal::Busy(id)),
-                " streaming" => Some(Signal::Streaming(id)),
-                " deployed" => Some(Signal::Deployed(id)),
-                " stale" => Some(Signal::Stale(id)),
-                " starting" => Some(Signal::Starting(id)),
-                " pinned" => Some(Signal::Pinned),
-                " smoke answered" => Some(Signal::Smoke(id, SmokeAnswer::Answered)),
-                " smoke served" => Some(Signal::Smoke(id, SmokeAnswer::Served)),
-                " smoke failed" => Some(Signal::Smoke(id, SmokeAnswer::Failed)),
-                _ => {
-                    let status = name.strip_prefix(" status ")?.parse().ok()?;
-                    Some(Signal::ProbeStatus(id, status))
-                }
-            })
     }
 }

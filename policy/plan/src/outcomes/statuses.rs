@@ -12,11 +12,6 @@ pub struct StatusLabel<'a> {
     pub endpoint: Endpoint<'a>,
 }
 
-/// The name under which a report has the statuses of a version, as for [`super::elsewhere_of`].
-pub fn statuses_of(version: &str) -> String {
-    [version, " client errors"].concat()
-}
-
 impl<'a> StatusLabel<'a> {
     /// `None` for the requests whose label did not fit into the report.
     pub fn parse(label: &'a str) -> Option<Self> {

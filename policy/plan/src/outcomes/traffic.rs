@@ -2,8 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::counted::ELSEWHERE;
-use super::{CountedService, Ending, Fingerprint, Latency};
+use super::{CountedService, Ending, Fingerprint, Latency, TallyKind};
 
 /// The most samples of a flow. More are thinned out, whatever their outcome.
 const MOST_SAMPLES: usize = 4096;
@@ -134,7 +133,8 @@ impl Thinning {
 impl Flow {
     /// The cluster that has served them, if Envoy has misrouted these requests of the version [`Self::moved_from`].
     pub fn misrouted_to(&self) -> Option<&str> {
-        self.version.strip_suffix(ELSEWHERE)
+        let (kind, cluster) = TallyKind::split(&self.version);
+        (kind == TallyKind::Elsewhere).then_some(cluster)
     }
 
     /// Adds samples that each stand for so many requests.

@@ -3,7 +3,7 @@
 
 use super::audiences::deciding_checks;
 use super::text::{self, FORMAT};
-use crate::verdict::{Edit, Reason, Refusal, ResolvedUnit, Routed, Verdict};
+use crate::verdict::{HeaderEdit, Reason, Refusal, ResolvedUnit, Routed, Verdict};
 
 /// The longest text of a trace. Some clients accept only 8 KiB for all headers of a response together.
 const MAX_LENGTH: usize = 7 * 1024;
@@ -55,13 +55,13 @@ impl TraceWriter {
     }
 
     /// Adds a header, or only counts it when it does not fit.
-    pub fn header(&mut self, edit: Edit<'_>) {
+    pub fn header(&mut self, edit: HeaderEdit<'_>) {
         let before = self.headers.0.len();
-        let (Edit::Set(name, _) | Edit::Remove(name)) = edit;
-        self.headers.text(crate::page::unconditional(name));
+        let (HeaderEdit::Set(name, _) | HeaderEdit::Remove(name)) = edit;
+        self.headers.text(name);
         match edit {
-            Edit::Set(_, value) => self.headers.optional(Some(value), Bytes::lossy_text),
-            Edit::Remove(_) => self.headers.number(0),
+            HeaderEdit::Set(_, value) => self.headers.optional(Some(value), Bytes::lossy_text),
+            HeaderEdit::Remove(_) => self.headers.number(0),
         }
         if self.verdict.0.len() + self.headers.0.len() <= self.limit {
             self.header_count += 1;

@@ -1,8 +1,8 @@
 //! What the API version of a request adds to it: the headers of a deprecated one, and the path of one that takes over.
 
 use super::write::put;
-use super::{Edit, Routed};
-use crate::life_cycle::{LifeCycle, UPSTREAM_PATH};
+use super::{Edit, ResponseName, Routed};
+use crate::life_cycle::LifeCycle;
 use crate::path;
 use crate::request::Field;
 use crate::version::{RequestedVersion, VersionNumber};
@@ -17,14 +17,14 @@ impl Routed<'_> {
         // A client whose request has failed over is told about its own version.
         let meant = self.choice.degraded.unwrap_or(self.choice.serving);
         for (name, value) in life_cycle.deprecation_headers(meant.number) {
-            edit(Edit::Set(name, value.as_bytes()));
+            edit(Edit::Response(ResponseName(name), value.as_bytes()));
         }
         if life_cycle.rewrites_version
             && self.choice.has_other_api()
             && !self.is_rewritten()
             && self.renumber_path().is_some()
         {
-            edit(Edit::Set(UPSTREAM_PATH, self.buffer));
+            edit(Edit::UpstreamPath(self.buffer));
         }
     }
 

@@ -1,9 +1,12 @@
 //! The headers that a request gets on its way: its cluster, the decision, and what the upstream may use.
 
-use super::{MINTED_LENGTH, MemberChoice, Reason, ResolvedUnit, Routed, caching};
+use super::{
+    Edit, HeaderEdit, MINTED_LENGTH, MemberChoice, Reason, ResolvedUnit, ResponseName, Routed,
+    caching,
+};
 use crate::baggage;
 use crate::headers::Single;
-use crate::page;
+use crate::page::Pin;
 use crate::path;
 use crate::pins::{self, is_navigation};
 use crate::plan::RewritePart;
@@ -11,26 +14,14 @@ use crate::request::{BAGGAGE_KEY, Field};
 use crate::switches::FeatureSwitch;
 use crate::vocabulary::{Caching, ColorSource, Secure};
 
-/// A change of the request's headers. Names are in lower case.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Edit<'a> {
-    /// The header gets this value, whatever it had.
-    Set(&'a str, &'a [u8]),
-    /// The header goes away.
-    Remove(&'a str),
-}
-
 impl Routed<'_> {
-    /// Gives every change of the request's headers to `edit`.
-    pub fn write(&mut self, mut edit: impl FnMut(Edit<'_>)) {
-        self.write_conditional(|change| match change {
-            Edit::Set(name, value) => edit(Edit::Set(page::unconditional(name), value)),
-            Edit::Remove(_) => edit(change),
-        });
+    /// Gives every edit to `edit`, as a change of the request's headers.
+    pub fn write(&mut self, mut edit: impl FnMut(HeaderEdit<'_>)) {
+        self.edits(|change| edit(change.into()));
     }
 
-    /// The same, but a pin has a name of its own, because [`page::sets_pin`] decides on it when the response comes.
-    pub fn write_conditional(&mut self, mut edit: impl FnMut(Edit<'_>)) {
+    /// Gives every edit to `edit`.
+    pub fn edits(&mut self, mut edit: impl FnMut(Edit<'_>)) {
         self.server().write_cluster(&mut edit);
         if !self.service.headers.guarded.is_empty() {
             self.remove_guarded(&mut edit);
@@ -45,9 +36,9 @@ impl Routed<'_> {
                 self.write_cohorts(&mut edit);
             }
         }
-        let mut sets_pin = self.server_mut().write_pin(&mut edit) == Some(page::PIN);
+        let mut sets_pin = self.server_mut().write_pin(&mut edit) == Some(Pin::Required);
         if self.serving_member().is_some() && self.changes_color_pin() {
-            sets_pin |= self.write_pin(&mut edit) == Some(page::PIN);
+            sets_pin |= self.write_pin(&mut edit) == Some(Pin::Required);
         }
         let minted = match self.choice.unit {
             ResolvedUnit::Minted(unit) if self.may_set_cookie() => Some(unit),
@@ -96,7 +87,7 @@ impl Routed<'_> {
             .unwrap_or(&self.choice.serving.cluster)
             .as_bytes();
         if self.request.single(Field::Cluster) != Single::One(cluster) {
-            edit(Edit::Set("x-ombre-cluster", cluster));
+            edit(Edit::Cluster(cluster));
         }
         if let Some(shadow) = self.choice.shadow {
             edit(Edit::Set("x-ombre-shadow", shadow.cluster.as_bytes()));
@@ -131,7 +122,7 @@ impl Routed<'_> {
             let (slot, reason) = (&member.choice.serving.name, member.choice.reason.name());
             put(self.buffer, &[";slot=", slot, ";slot_reason=", reason]);
         }
-        edit(Edit::Set("x-ombre-decision", self.buffer));
+        edit(Edit::Decision(self.buffer));
     }
 
     /// Skips what the request already carries.
@@ -209,7 +200,8 @@ impl Routed<'_> {
             edit(Edit::Remove("if-modified-since"));
         }
         if self.leftovers.has_files && sets_pin {
-            edit(Edit::Set("x-ombre-response-clear-site-data", br#""cache""#));
+            let name = ResponseName("x-ombre-response-clear-site-data");
+            edit(Edit::Response(name, br#""cache""#));
         }
     }
 
@@ -240,12 +232,12 @@ impl Routed<'_> {
         }
         let varies = !self.buffer.is_empty();
         if is_moved || self.choice.has_other_api() {
-            edit(Edit::Set("x-ombre-cache-control", b"no-store"));
+            edit(Edit::NoStore);
         } else if sets_pin || is_personal || caching == Caching::Private && varies {
-            edit(Edit::Set("x-ombre-cache-control", b"private"));
+            edit(Edit::Private);
         }
         if caching == Caching::Vary && varies {
-            edit(Edit::Set("x-ombre-vary", self.buffer));
+            edit(Edit::Vary(self.buffer));
         }
     }
 
@@ -290,7 +282,7 @@ impl Routed<'_> {
         put(self.buffer, &[&mint.cookie, "="]);
         self.buffer.extend_from_slice(&unit);
         put(self.buffer, &[&mint.attributes]);
-        self.finish_cookie(page::COOKIE, edit);
+        edit(Edit::Cookie(self.finish_cookie()));
     }
 
     fn has_url_color(&self) -> bool {
@@ -304,8 +296,8 @@ impl Routed<'_> {
         self.has_url_color() || sent().is_some_and(|pin| pin.color.is_some())
     }
 
-    /// Returns the name of its edit. From the first step to the end of the watch, every page is pinned.
-    fn write_pin(&mut self, edit: &mut impl FnMut(Edit<'_>)) -> Option<&'static str> {
+    /// From the first step to the end of the watch, every page is pinned.
+    fn write_pin(&mut self, edit: &mut impl FnMut(Edit<'_>)) -> Option<Pin> {
         let pins = self.plan.pins(self.route.service)?;
         if self.request.context.is_some()
             || !is_navigation(&self.request)
@@ -345,17 +337,17 @@ impl Routed<'_> {
             }
         }
         put(self.buffer, &[pins::ATTRIBUTES]);
-        let name = if is_required {
-            page::PIN
+        let pin = if is_required {
+            Pin::Required
         } else {
-            page::UNCACHED_PIN
+            Pin::IfUncached
         };
-        self.finish_cookie(name, edit);
-        Some(name)
+        edit(Edit::Pin(pin, self.finish_cookie()));
+        Some(pin)
     }
 
     #[inline(never)]
-    fn finish_cookie(&mut self, name: &str, edit: &mut impl FnMut(Edit<'_>)) {
+    fn finish_cookie(&mut self) -> &[u8] {
         let is_secure = match self.service.mint.secure {
             Secure::Always => true,
             Secure::Never => false,
@@ -370,7 +362,7 @@ impl Routed<'_> {
         if is_secure {
             put(self.buffer, &["; Secure"]);
         }
-        edit(Edit::Set(name, self.buffer));
+        self.buffer
     }
 
     #[inline(never)]
@@ -394,7 +386,7 @@ impl Routed<'_> {
         let query = target.get(path.len()..);
         self.buffer.extend_from_slice(query.unwrap_or_default());
         edit(Edit::Set("x-envoy-original-path", target));
-        edit(Edit::Set(":path", self.buffer));
+        edit(Edit::Path(self.buffer));
         let length = path.len() + self.buffer.len() - target.len();
         let rewritten = self.buffer.get(..length).unwrap_or_default();
         // What was cut from the beginning of the path, as `/shop` of `/shop/cart`.

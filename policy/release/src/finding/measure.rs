@@ -45,7 +45,22 @@ pub enum Measure {
     /// It went to the candidate. The reference is the candidate's share.
     Share,
     /// The check counts no requests, or has a view of its own.
-    Other,
+    Other(Defect),
+}
+
+/// What a check has found that totals do not show.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Defect {
+    /// A response lacked a valid `Access-Control-Allow-Origin`, or failed its preflight.
+    NoCors,
+    /// An endpoint has lost something that clients rely on, such as a field.
+    Contract,
+    /// A service that calls this one has begun to fail.
+    FailingCaller,
+    /// A guardrail is breached.
+    Guardrail,
+    /// A user's requests are slower or faster than those of the others.
+    Pace,
 }
 
 impl Measure {
@@ -153,7 +168,7 @@ impl fmt::Display for Measure {
             Self::Larger(bytes) => write!(f, "got {bytes} bytes or more"),
             Self::Looping => f.write_str("were redirected, with several users in a loop"),
             Self::Share => f.write_str("went to the candidate"),
-            Self::Other => f.write_str("differ"),
+            Self::Other(_) => f.write_str("differ"),
         }
     }
 }

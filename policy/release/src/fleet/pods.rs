@@ -2,7 +2,7 @@
 
 use ombre_plan::share::Share;
 
-use super::{Fleet, Member, PodState, Samples, WayBack};
+use super::{Fleet, Member, PodState, Tick, WayBack};
 use crate::duration::Moment;
 
 impl Fleet {
@@ -22,7 +22,7 @@ impl Fleet {
         }
     }
 
-    pub(super) fn observe_pods(&mut self, samples: &Samples, now: Moment) {
+    pub(super) fn observe_pods(&mut self, samples: &Tick, now: Moment) {
         self.capacities.clone_from(&samples.capacities);
         let mut states = samples.pods.clone();
         states.retain(|service, it| *it != PodState::Replaced || !self.moves_with_peers(service));

@@ -103,10 +103,10 @@ impl Run {
             stable: sample(0),
             critical: BTreeMap::new(),
         };
-        let samples = Samples {
+        let samples = Tick {
             releases: [("shop".to_owned(), samples)].into(),
             interval: Millis::from_secs(1),
-            ..Samples::default()
+            ..Tick::default()
         };
         let ticked = self.fleet.tick(&samples, self.circumstances().now);
         for proposal in &ticked.proposals {
@@ -334,13 +334,13 @@ fn samples_survive_a_recording() {
         stable: Sample::Idle,
         critical: [("purchases".to_owned(), purchases)].into(),
     };
-    let samples = Samples {
+    let samples = Tick {
         releases: [("shop".to_owned(), sample)].into(),
         jitter: 0.5,
-        ..Samples::default()
+        ..Tick::default()
     };
     let line = serde_json::to_string(&samples).unwrap();
-    assert_eq!(serde_json::from_str::<Samples>(&line).unwrap(), samples);
+    assert_eq!(serde_json::from_str::<Tick>(&line).unwrap(), samples);
 }
 
 fn slots_with_candidate() -> Slots {

@@ -150,7 +150,8 @@ impl Acceptance {
         };
         self.subject.scope.contains(&finding.scope)
             && self.subject.measure == found.subject.measure
-            && (finding.measure != Measure::Other || self.subject.check == finding.check)
+            && (!matches!(finding.measure, Measure::Other(_))
+                || self.subject.check == finding.check)
             && self.answer == found.answer
             && !has_grown
     }

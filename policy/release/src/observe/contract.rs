@@ -27,7 +27,7 @@ use ombre_plan::share::Share;
 
 use super::table::Table;
 use crate::duration::{Millis, Moment};
-use crate::finding::{Check, Count, Finding, Level, Measure, Scope};
+use crate::finding::{Check, Count, Defect, Finding, Level, Measure, Scope};
 use crate::tick::Sides;
 use crate::view::ReleaseView;
 pub use change::ContractChange;
@@ -135,7 +135,7 @@ impl Contract {
                 known.level = known.level.max(level);
             } else {
                 let Sides { candidate, stable } = difference.suspect.affected();
-                let finding = Finding::new(Check::Route, level, Measure::Other);
+                let finding = Finding::new(Check::Route, level, Measure::Other(Defect::Contract));
                 findings.push(finding.within(scope).counting(candidate, stable));
             }
         }

@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use super::Samples;
+use super::Tick;
 use crate::duration::{Millis, Moment};
 use crate::machine::{Blame, HostEvidence, HostStatus};
 use crate::samples::{Ending, Sample};
@@ -36,7 +36,7 @@ impl HostWatch {
     /// Takes a tick. `fired` is the trigger that fired, with the span of its evidence.
     pub(super) fn observe(
         &mut self,
-        (service, samples): (&str, &Samples),
+        (service, samples): (&str, &Tick),
         settings: &Settings,
         fired: Option<(Trigger, Millis)>,
         now: Moment,
@@ -74,7 +74,7 @@ impl HostWatch {
 }
 
 impl HostCounts {
-    fn of(service: &str, samples: &Samples) -> Self {
+    fn of(service: &str, samples: &Tick) -> Self {
         let candidate = samples.releases.get(service).map(|both| &both.candidate);
         let Some(Sample::Counted(counts)) = candidate else {
             return Self::default();

@@ -1,8 +1,8 @@
 //! The input of one tick. `ombre record` writes it line by line, `ombre simulate` reads it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use ombre_plan::outcomes::{sample_of, statuses_of};
+use ombre_plan::outcomes::SampledBody;
 use ombre_plan::share::Share;
 use serde::{Deserialize, Serialize};
 
@@ -11,17 +11,31 @@ use crate::guardrail::Reading;
 use crate::machine::{HostStatus, Jitter, Outside};
 use crate::samples::{Details, Outcomes, Row, Sample};
 
-/// The samples of one tick.
+/// Everything that the fleet learns in one tick.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Samples {
+pub struct Tick {
     /// By service, what both versions of its release did.
     #[serde(default)]
     pub releases: BTreeMap<String, ReleaseSamples>,
     /// By service, the details of those requests that filters counted.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub outcomes: BTreeMap<String, Outcomes>,
-
+    /// By service, the requests of some users once more. Their routes are [labels](ombre_plan::outcomes::SampleLabel).
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub sampled: BTreeMap<String, Outcomes>,
+    /// By service, the other client errors among those. Their routes are [labels](ombre_plan::outcomes::StatusLabel).
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub statuses: BTreeMap<String, Outcomes>,
+    /// The sampled responses and streams that filters have reported since the last tick or early look.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub bodies: Vec<SampledBody>,
+    /// By service, the versions that have a long-lived stream open.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub streaming: BTreeMap<String, BTreeSet<String>>,
+    /// By service, a caller that has begun to fail since its candidate got users.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub failing_callers: BTreeMap<String, String>,
     /// By service, what else filters reported of those requests.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub details: BTreeMap<String, Details>,
@@ -103,26 +117,7 @@ pub struct RouteSamples {
     pub stable: Sample,
 }
 
-impl Samples {
-    /// Adds the requests of a sample of a service's users, whose routes are [labels](ombre_plan::outcomes::SampleLabel).
-    /// As in a report, they are outcomes under a name that no service has, which earlier releases skip.
-    pub fn set_sample(&mut self, service: &str, sample: Outcomes) {
-        self.outcomes.insert(sample_of(service), sample);
-    }
-
-    pub(super) fn sample(&self, service: &str) -> Option<&Outcomes> {
-        self.outcomes.get(&sample_of(service))
-    }
-
-    /// Adds a service's other client errors in the same way. Their routes are [labels](ombre_plan::outcomes::StatusLabel).
-    pub fn set_statuses(&mut self, service: &str, statuses: Outcomes) {
-        self.outcomes.insert(statuses_of(service), statuses);
-    }
-
-    pub(super) fn statuses(&self, service: &str) -> Option<&Outcomes> {
-        self.outcomes.get(&statuses_of(service))
-    }
-
+impl Tick {
     pub(crate) fn jitter(&self) -> Jitter {
         Jitter::new(self.jitter)
     }

@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 
 use super::contract::Intake;
-use super::{Observations, ReleaseSamples, RouteSamples, Samples, outage};
+use super::{Observations, ReleaseSamples, RouteSamples, Tick, outage};
 use crate::checks;
 use crate::duration::Moment;
 use crate::evidence::{Sides, TickRows};
-use crate::finding::{Check, Finding, Level, Measure, deciding};
+use crate::finding::{Check, Defect, Finding, Level, Measure, deciding};
 use crate::judge::{Assessment, Judge, Judgement, TrialSpan};
 use crate::machine::Phase;
 use crate::samples::{Row, Sample};
@@ -30,7 +30,7 @@ impl Observations {
         &mut self,
         view: ReleaseView<'_>,
         own: &ReleaseSamples,
-        all: &Samples,
+        all: &Tick,
         now: Moment,
     ) -> Option<Judgement> {
         let (totals, rows) = (totals(own), rows(view, all));
@@ -54,7 +54,7 @@ impl Observations {
         &mut self,
         view: ReleaseView<'_>,
         own: &ReleaseSamples,
-        all: &Samples,
+        all: &Tick,
         now: Moment,
     ) -> Detected {
         let settings = &view.spec.settings;
@@ -116,9 +116,9 @@ impl Observations {
         }
     }
 
-    fn compare_contract(&mut self, view: ReleaseView<'_>, all: &Samples) {
+    fn compare_contract(&mut self, view: ReleaseView<'_>, all: &Tick) {
         let (table, now) = (&self.evidence.table, self.ticked);
-        if let Some(sample) = all.sample(view.service).filter(|_| view.is_compared()) {
+        if let Some(sample) = all.sampled.get(view.service).filter(|_| view.is_compared()) {
             self.contract
                 .add_sample(sample.into(), Intake { table, view, now });
         }
@@ -170,14 +170,15 @@ impl Observations {
         &mut self,
         view: ReleaseView<'_>,
         own: &ReleaseSamples,
-        all: &Samples,
+        all: &Tick,
         is_warmup: bool,
     ) -> BTreeMap<String, RouteSamples> {
         let tick = TickRows {
             now: self.ticked,
             rows: rows(view, all),
             sample: all
-                .sample(view.service)
+                .sampled
+                .get(view.service)
                 .map(Sides::from)
                 .unwrap_or_default(),
             details: all.details.get(view.service),
@@ -199,7 +200,7 @@ impl Observations {
                 self.outage_judge.retract(&retraction);
             }
         }
-        if let Some(statuses) = all.statuses(view.service) {
+        if let Some(statuses) = all.statuses.get(view.service) {
             self.evidence.table.add_statuses(statuses.into());
         }
         let compared = critical.into_iter().map(|(name, totals)| {
@@ -234,7 +235,7 @@ impl Observations {
     fn judge_outage(
         &mut self,
         whole: Sides<Sample>,
-        all: &Samples,
+        all: &Tick,
         span: TrialSpan,
     ) -> Option<Judgement> {
         if !self.evidence.has_rows() {
@@ -276,7 +277,11 @@ impl Observations {
             add_finding(
                 view,
                 judgement,
-                Finding::new(Check::Guardrail, Level::FailBack, Measure::Other),
+                Finding::new(
+                    Check::Guardrail,
+                    Level::FailBack,
+                    Measure::Other(Defect::Guardrail),
+                ),
             );
             let is_cause = judgement.assessment == Assessment::Fired(Trigger::Guardrail);
             judgement.guardrail = is_cause.then(|| guardrail.clone());
@@ -333,7 +338,7 @@ const fn totals(own: &ReleaseSamples) -> Sides<&Sample> {
     }
 }
 
-fn rows<'s>(view: ReleaseView<'_>, all: &'s Samples) -> Sides<&'s [Row]> {
+fn rows<'s>(view: ReleaseView<'_>, all: &'s Tick) -> Sides<&'s [Row]> {
     all.outcomes
         .get(view.service)
         .map(Sides::from)

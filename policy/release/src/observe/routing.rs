@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use ombre_plan::share::Share;
 
-use super::Samples;
+use super::Tick;
 use crate::duration::{Millis, Moment};
 use crate::machine::{Contact, Release, Routing};
 use crate::samples::{Ending, EnvoyOutcomes, Outcomes, Row, Sample};
@@ -60,7 +60,7 @@ impl RoutingWatch {
     pub(super) fn observe(
         &mut self,
         service: &str,
-        samples: &Samples,
+        samples: &Tick,
         release: &Release,
         spec: &ReleaseSpec,
         now: Moment,
@@ -120,7 +120,7 @@ impl RoutingWatch {
     pub(super) fn preview(
         &mut self,
         service: &str,
-        samples: &Samples,
+        samples: &Tick,
         release: &Release,
         spec: &ReleaseSpec,
         now: Moment,
@@ -159,7 +159,7 @@ impl RoutingWatch {
     }
 
     /// Statistics show only that the candidate gets nothing. Returns the requests that it answered.
-    fn observe_totals(&mut self, service: &str, samples: &Samples, share: Share) -> u64 {
+    fn observe_totals(&mut self, service: &str, samples: &Tick, share: Share) -> u64 {
         let Some(totals) = samples.releases.get(service) else {
             return 0;
         };

@@ -9,7 +9,7 @@ use ombre_release::duration::{Millis, Moment};
 use ombre_release::evidence::Breakdown;
 use ombre_release::fleet::{
     Attempt, Circumstances, Fleet, Member, Proposal, ReleaseSamples, ReleaseSpec, RouteSamples,
-    Samples,
+    Tick,
 };
 use ombre_release::machine::{
     Action, Alert, Command, CommandRequest, Event, Expected, Jitter, MovePolicy, Outside, Ramp,
@@ -151,7 +151,6 @@ impl World {
 
     fn accept(&mut self, proposals: impl IntoIterator<Item = Proposal>) {
         for proposal in proposals {
-            crate::fingerprint::record(&(&proposal.event, &proposal.actions), &proposal.after);
             self.fleet.accept(&proposal);
             for action in proposal.actions {
                 if let (Action::Alert(alert), "0") = (action, &*proposal.service) {
@@ -221,11 +220,11 @@ impl World {
         (1..=patience).find(|_| is_true(self.run(1)))
     }
 
-    fn samples(&mut self) -> Samples {
-        let mut samples = Samples {
+    fn samples(&mut self) -> Tick {
+        let mut samples = Tick {
             interval: Millis::from_secs(1),
             unseen: self.unseen,
-            ..Samples::default()
+            ..Tick::default()
         };
         let release = &self.member().release;
         let test = release
@@ -278,7 +277,9 @@ impl World {
                     .details
                     .insert(service.clone(), traffic.details(share));
                 if self.diverts {
-                    samples.set_sample(&service, std::mem::take(&mut traffic.sampled));
+                    samples
+                        .sampled
+                        .insert(service.clone(), std::mem::take(&mut traffic.sampled));
                 }
                 samples.diverted.insert(service, traffic.diverted.clone());
                 samples

@@ -1,7 +1,7 @@
 //! Users move towards the better build. `bench/run scoreboard` runs these worlds with many more seeds.
 
 use ombre_plan::outcomes::Content;
-use ombre_release::fleet::{Circumstances, Fleet, ReleaseSamples, Samples};
+use ombre_release::fleet::{Circumstances, Fleet, ReleaseSamples, Tick};
 use ombre_release::machine::{Alert, GateCall, GateMoment, GateRule, MovePolicy, OnError, Retry};
 use ombre_release::samples::{Counts, Sample};
 use ombre_release::triggers::Trigger;
@@ -186,7 +186,7 @@ fn group_after(seconds: u64, errors: [[u64; 2]; 2]) -> Fleet {
     );
     begun.proposals.iter().for_each(|it| fleet.accept(it));
     fleet.know_terms(|_| terms);
-    let mut samples = Samples::default();
+    let mut samples = Tick::default();
     for (name, errors) in names.into_iter().zip(errors) {
         let [candidate, stable] = errors.map(|errors| {
             Sample::fresh(Counts {

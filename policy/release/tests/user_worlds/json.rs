@@ -393,8 +393,7 @@ fn key_that_only_one_user_gets_stays_unnamed() {
 }
 
 fn set_caller(run: &mut Run, caller: Option<&str>) {
-    let fleet = &mut run.site.fleet;
-    fleet.know_failing_callers(|_| caller.map(str::to_owned));
+    run.site.failing_caller = caller.map(str::to_owned);
 }
 
 #[test]

@@ -214,8 +214,7 @@ impl Api {
                 self.site
                     .send(None, &line, [reply(Ending::Unauthorized); 2]);
             }
-            let now = self.site.circumstances().now;
-            self.site.fleet.observe_bodies(&bodies, now);
+            self.site.bodies = bodies;
             self.site.tick();
         }
         self.site.verdict()

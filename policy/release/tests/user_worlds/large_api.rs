@@ -93,8 +93,7 @@ impl LargeApi {
         }
         let reported = batch.take_encoded_bodies().unwrap_or_default();
         batch.merge_encoded_bodies(&reported);
-        let now = self.site.circumstances().now;
-        self.site.fleet.observe_bodies(batch.bodies(), now);
+        self.site.bodies = batch.take_bodies();
         self.site.tick();
     }
 

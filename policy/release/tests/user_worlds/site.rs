@@ -8,14 +8,14 @@ use ombre_plan::document::Revision;
 use ombre_plan::json::JsonRules;
 use ombre_plan::outcomes::{
     Batch, Content, Ending, ExpectedChange, Fingerprint, Latency, MissedFile, NamedUnits, Outcome,
-    OutcomeDetails, Remark, SampleStep, Sampler, Shape, Tally, sample_of, statuses_of,
+    OutcomeDetails, Remark, SampleStep, SampledBody, Sampler, Shape, Tally, TallyKind,
 };
 use ombre_plan::share::Share;
 use ombre_release::breaker::ClusterChange;
 use ombre_release::builds::{BuildCommand, BuildRequest, Slots};
 use ombre_release::duration::{Millis, Moment};
 use ombre_release::fleet::{
-    Circumstances, Fleet, Member, PodState, Proposal, ReleaseSamples, ReleaseSpec, Samples,
+    Circumstances, Fleet, Member, PodState, Proposal, ReleaseSamples, ReleaseSpec, Tick,
 };
 use ombre_release::machine::{Action, Alert, Diversion, PhaseName};
 use ombre_release::samples::{Details, Outcomes, Sample, rows_of};
@@ -26,7 +26,6 @@ use crate::random::Random;
 pub(crate) const SERVICE: &str = "checkout";
 const VERSIONS: [&str; 2] = ["v2", "v1"];
 /// Stands for a version in the tally of the requests that a test diverts.
-const DIVERTED: &str = "diverted";
 
 /// How a version answers a request.
 #[derive(Clone, Copy, Debug)]
@@ -118,6 +117,8 @@ pub(crate) struct Site {
     /// The requests that the candidate has failed.
     pub(crate) failed: u64,
     pub(crate) batch: Batch,
+    pub(crate) bodies: Vec<SampledBody>,
+    pub(crate) failing_caller: Option<String>,
     /// The name of the route that the next requests take.
     pub(crate) route: &'static str,
     /// Whether filters report. Otherwise there are only Envoy's statistics.
@@ -147,6 +148,8 @@ impl Site {
             highest: 0.0,
             failed: 0,
             batch: Batch::default(),
+            bodies: Vec::new(),
+            failing_caller: None,
             route: SERVICE,
             has_outcomes: true,
             capacity: None,
@@ -312,12 +315,20 @@ impl Site {
             .then_some(counted.shape()),
         };
         if is_diverted {
-            self.batch
-                .add_detailed((SERVICE, DIVERTED, 0), &outcome, details);
+            self.batch.add_detailed(
+                TallyKind::Diverted,
+                (SERVICE, VERSIONS[1], 0),
+                &outcome,
+                details,
+            );
             return side;
         }
-        self.batch
-            .add_detailed((SERVICE, VERSIONS[side], 0), &outcome, details);
+        self.batch.add_detailed(
+            TallyKind::Requests,
+            (SERVICE, VERSIONS[side], 0),
+            &outcome,
+            details,
+        );
 
         self.sampler
             .locate(method.as_bytes(), path.as_bytes(), method == "gRPC");
@@ -325,8 +336,12 @@ impl Site {
         let marked = missed.map(|it| it.marked_route(self.route));
         let route = marked.as_deref().unwrap_or(self.route);
         outcome.route = self.sampler.label_with(route, ending, remark);
-        self.batch
-            .add_detailed((SERVICE, &sample_of(VERSIONS[side]), 0), &outcome, details);
+        self.batch.add_detailed(
+            TallyKind::Sample,
+            (SERVICE, VERSIONS[side], 0),
+            &outcome,
+            details,
+        );
         if ending == Ending::ClientError {
             let route = &self.sampler.status_label(given.status());
             let outcome = Outcome {
@@ -337,7 +352,7 @@ impl Site {
                 latency: None,
             };
             self.batch
-                .add((SERVICE, &statuses_of(VERSIONS[side]), 0), &outcome);
+                .add_as(TallyKind::Statuses, (SERVICE, VERSIONS[side], 0), &outcome);
         }
         side
     }
@@ -348,20 +363,21 @@ impl Site {
         let mut batch = std::mem::take(&mut self.batch);
         batch.trim(NamedUnits::REPORTED);
         let none = Tally::default();
-        let tally = |name: &str| {
-            let found = batch.service(SERVICE).find(|it| it.0 == name);
+        let tally = |kind, name: &str| {
+            let found = batch.tallies(SERVICE, kind).find(|it| it.0 == name);
             found.map_or(&none, |(.., tally)| tally)
         };
         let limit = self.spec.settings.limits.latency;
-        let outcomes = |name: fn(&str) -> String| {
-            let [candidate, stable] = VERSIONS.map(|it| rows_of(tally(&name(it)), limit));
+        let outcomes = |kind| {
+            let [candidate, stable] = VERSIONS.map(|it| rows_of(tally(kind, it), limit));
             Outcomes { candidate, stable }
         };
-        let all = outcomes(str::to_owned);
-        let [candidate_users, stable_users] = VERSIONS.map(|it| tally(it).users());
+        let all = outcomes(TallyKind::Requests);
+        let [candidate_users, stable_users] =
+            VERSIONS.map(|it| tally(TallyKind::Requests, it).users());
         let candidate = Sample::fresh(all.candidate.iter().collect());
         let stable = Sample::fresh(all.stable.iter().collect());
-        let mut samples = Samples {
+        let mut samples = Tick {
             clusters: BTreeMap::from([
                 (self.spec.candidate_cluster.clone(), candidate.clone()),
                 (self.spec.stable_cluster.clone(), stable.clone()),
@@ -374,18 +390,24 @@ impl Site {
             interval: Millis::from_secs(1),
             capacities: self.capacity.map(of_service).unwrap_or_default(),
             pods: self.pods.map(of_service).unwrap_or_default(),
-            ..Samples::default()
+            bodies: std::mem::take(&mut self.bodies),
+            failing_callers: self
+                .failing_caller
+                .clone()
+                .map(of_service)
+                .unwrap_or_default(),
+            ..Tick::default()
         };
         if self.has_outcomes {
             samples.outcomes = of_service(all);
-            samples.diverted = of_service(rows_of(tally(DIVERTED), limit));
+            samples.diverted = of_service(rows_of(tally(TallyKind::Diverted, VERSIONS[1]), limit));
             samples.details = of_service(Details {
                 candidate_users,
                 stable_users,
                 ..Details::default()
             });
-            samples.set_sample(SERVICE, outcomes(sample_of));
-            samples.set_statuses(SERVICE, outcomes(statuses_of));
+            samples.sampled = of_service(outcomes(TallyKind::Sample));
+            samples.statuses = of_service(outcomes(TallyKind::Statuses));
         }
         let ticked = self.fleet.tick(&samples, self.circumstances().now);
         self.accept(ticked.proposals);
@@ -400,7 +422,6 @@ impl Site {
 
     pub(crate) fn accept(&mut self, proposals: impl IntoIterator<Item = Proposal>) {
         for proposal in proposals {
-            crate::fingerprint::record(&(&proposal.event, &proposal.actions), &proposal.after);
             self.fleet.accept(&proposal);
             self.highest = self.highest.max(self.share());
             self.was_suspect |= proposal.after.phase.name() == PhaseName::Suspect;

@@ -8,7 +8,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use axum::http::{HeaderMap, Request, Response};
 use ombre_plan::outcomes::{Ending, Report};
-use ombre_release::fleet::Samples;
+use ombre_release::fleet::Tick;
 use ombre_release::samples::Sample;
 use ombre_tests::client::{Ask, Connection, ask};
 use ombre_tests::envoy::Example;
@@ -70,13 +70,13 @@ impl Recording {
         Ok(recording)
     }
 
-    pub(super) fn ticks(&self) -> Result<Vec<Samples>> {
+    pub(super) fn ticks(&self) -> Result<Vec<Tick>> {
         let text = std::fs::read_to_string(&self.0)?;
         let lines = text
             .lines()
             .filter_map(|it| serde_json::from_str::<Value>(it).ok());
         let ticks = lines.filter_map(|mut line| line.get_mut("tick").map(Value::take));
-        let mut ticks: Vec<Samples> = serde_json::from_value(ticks.collect())?;
+        let mut ticks: Vec<Tick> = serde_json::from_value(ticks.collect())?;
         ticks.retain(|tick| !tick.early);
         Ok(ticks)
     }

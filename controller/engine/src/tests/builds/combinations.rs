@@ -146,7 +146,13 @@ impl World {
                 .fleet
                 .members()
                 .any(|(_, it)| it.release.is_failing_back());
-            if !is_draining && engine.replicas.values().all(|it| it.round.is_none()) {
+            if !is_draining
+                && engine
+                    .sync_logs
+                    .replicas
+                    .values()
+                    .all(|it| it.round.is_none())
+            {
                 break;
             }
             assert!(Instant::now() < deadline, "the sync log is not applied");

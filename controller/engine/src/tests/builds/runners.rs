@@ -123,7 +123,11 @@ impl World {
         self.fixture.run_for(Millis::from_secs(600));
         for job in self.jobs.iter().filter(|it| it.exit_code.is_none()) {
             let now = self.fixture.engine.now();
-            self.fixture.engine.heartbeats.hear("api", job.build, now);
+            self.fixture
+                .engine
+                .jobs
+                .heartbeats
+                .hear("api", job.build, now);
         }
         self.fixture.engine.unseen.clear();
         let judged = Event::Judged {

@@ -20,7 +20,7 @@ use ombre_listen::Peer;
 use ombre_plan::active::ActivePlan;
 use ombre_plan::document::Kind;
 use ombre_plan::headers::HeaderMap as Headers;
-use ombre_plan::verdict::{Edit, Verdict};
+use ombre_plan::verdict::{HeaderEdit, Verdict};
 use ombre_release::machine::PhaseName;
 use ombre_runtime::clock::Clock;
 use ombre_store::fault::Side;
@@ -198,7 +198,7 @@ impl Worker {
             Verdict::Route(mut routed) => {
                 let mut cluster = Vec::new();
                 routed.write(|edit| {
-                    if let Edit::Set("x-ombre-cluster", value) = edit {
+                    if let HeaderEdit::Set("x-ombre-cluster", value) = edit {
                         cluster = value.to_vec();
                     }
                 });

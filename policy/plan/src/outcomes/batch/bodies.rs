@@ -65,6 +65,11 @@ impl Batch {
         &self.bodies
     }
 
+    /// Removes them.
+    pub fn take_bodies(&mut self) -> Vec<SampledBody> {
+        std::mem::take(&mut self.bodies)
+    }
+
     /// Adds one. If there is no room, the services with the most bodies lose their newest.
     pub fn add_body(&mut self, body: SampledBody) {
         if self.bodies.len() >= MOST_KEPT {

@@ -1,7 +1,7 @@
 //! The part of a batch that only call chains and failovers have: the requests that are compared apart from the others,
 //! and how many had a context.
 
-use super::{Batch, Format, VersionTally};
+use super::{Batch, EntryReader, Format};
 use crate::color::Color;
 use crate::outcomes::{ContextCounts, Traffic};
 
@@ -178,11 +178,9 @@ fn decode_lane(
         ..Batch::default()
     };
     let mut rest = tallies.as_slice();
+    let mut reader = EntryReader::new(Format::Detailed, is_name);
     while !rest.is_empty() {
-        let (next, after) = VersionTally::take(Format::Detailed, rest)
-            .filter(|(next, _)| next.may_follow(&lane.versions, is_name))?;
-        lane.versions.push(next);
-        rest = after;
+        rest = reader.read(rest, &mut lane)?;
     }
     Some((name, lane))
 }

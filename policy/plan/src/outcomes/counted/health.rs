@@ -7,7 +7,7 @@ use crate::chain::ContextError;
 use crate::monitoring::MonitoredService;
 use crate::outcomes::{
     Batch, Ending, Fingerprint, FlowName, Latency, SampledRequest, Sampler, Signal, SmokeAnswer,
-    elsewhere_of,
+    TallyKind,
 };
 use crate::smoke::SmokeRequest;
 
@@ -79,7 +79,7 @@ impl CountedRequest {
         let mut request =
             SampledRequest::new(health.client, ending, Latency::new(0, service.limit));
         request.is_probe = health.is_probe;
-        let reached = elsewhere_of(cluster);
+        let reached = TallyKind::Elsewhere.name(cluster);
         let name = FlowName::new(&service.name, &reached, 0).moved_from(&version.name);
         batch.traffic_mut().sample(name, request);
     }

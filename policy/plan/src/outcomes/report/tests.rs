@@ -1,7 +1,9 @@
 use proptest::prelude::*;
 
 use super::*;
-use crate::outcomes::{Ending, Fingerprint, FlowName, Latency, Outcome, SampledRequest};
+use crate::outcomes::{
+    Ending, Fingerprint, FlowName, Latency, Outcome, SampledRequest, Signal, Tally, TallyKind,
+};
 
 const V2: (&str, &str, u32) = ("shop", "v2", 7);
 
@@ -135,6 +137,45 @@ fn format_is_that_of_released_filters() {
     batch.add(V2, &outcome("all", 1, Ending::Broken, 0));
     let expected = b"OMBO\x01\0\0\0\0\x04shop\x02v2\x07\x01\x03all\x01\x80\x94\x84\x88\x10\x01";
     assert_eq!(sent(batch), expected);
+}
+
+#[test]
+fn kinds_and_signals_are_names_in_their_order() {
+    let mut batch = Batch::default();
+    let kinds = [
+        TallyKind::Requests,
+        TallyKind::Sample,
+        TallyKind::Statuses,
+        TallyKind::Diverted,
+        TallyKind::Elsewhere,
+    ];
+    for (kind, build) in kinds.into_iter().flat_map(|kind| [(kind, 7), (kind, 3)]) {
+        batch.add_as(
+            kind,
+            ("shop", "v2", build),
+            &outcome("all", 1, Ending::Broken, 0),
+        );
+    }
+    batch.signal("shop", Signal::Ready(5));
+    batch.signal("shop", Signal::ProbeStatus(5, 503));
+    batch.signal("shop", Signal::Pinned);
+    let bytes = sent(batch.clone());
+    assert_eq!(Report::decode(&bytes).unwrap().batch, batch);
+
+    let mut rest = &bytes[9..];
+    let mut names = Vec::new();
+    while let Ok(((_, name, number, _), after)) =
+        postcard::take_from_bytes::<(&str, &str, u32, Tally)>(rest)
+    {
+        names.push(format!("{name}/{number}"));
+        rest = after;
+    }
+    let suffixes = ["", " client errors", " diverted", " elsewhere", " sampled"];
+    let tallies = suffixes.map(|it| format!("v2{it}/3,v2{it}/7")).join(",");
+    assert_eq!(
+        names.join(","),
+        format!(" pinned/0, ready/5, status 503/5,{tallies}")
+    );
 }
 
 /// Workers, each with its requests as route, unit, ending and latency.

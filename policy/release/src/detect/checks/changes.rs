@@ -9,7 +9,7 @@ use ombre_plan::outcomes::{Endpoint, ExpectedChange};
 
 use super::ordinary::Ordinary;
 use super::{Budget, Part, Situation, parts, shape};
-use crate::finding::{Check, Count, Finding, Level, Measure, Scope};
+use crate::finding::{Check, Count, Defect, Finding, Level, Measure, Scope};
 use crate::table::{Answer, Table};
 use crate::tick::{Side, Sides};
 use crate::wilson;
@@ -45,7 +45,7 @@ pub(crate) fn changes(
     // CORS is usually one setting for all endpoints.
     let lacks_cors = differences
         .iter()
-        .any(|it| (it.check, it.measure) == (Check::Shape, Measure::Other));
+        .any(|it| it.measure == Measure::Other(Defect::NoCors));
     let mut changes = Changes::new();
     let mut served = Vec::<Endpoint<'_>>::new();
     for mut part in parts(table, situation) {

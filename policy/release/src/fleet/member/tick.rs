@@ -9,14 +9,14 @@ use crate::fleet::proposal::Proposal;
 use crate::judge::Assessment;
 use crate::machine::{Action, Hold};
 use crate::observe::contract::Intake;
-use crate::observe::{PodState, Samples};
+use crate::observe::{PodState, Tick};
 use crate::spec::ReleaseSpec;
 use crate::tick::Side;
 use crate::view::ReleaseView;
 
 impl Member {
     /// The first half of a tick, which concerns only this release. Returns the assessment of a new judgement.
-    pub(in crate::fleet) fn judge(&mut self, samples: &Samples, now: Moment) -> Option<Assessment> {
+    pub(in crate::fleet) fn judge(&mut self, samples: &Tick, now: Moment) -> Option<Assessment> {
         self.begin_tick(samples, now);
         let (
             view,
@@ -155,7 +155,18 @@ impl Member {
     }
 
     /// Takes those of the sampled responses that its own builds have given.
-    pub(in crate::fleet) fn observe_bodies(&mut self, bodies: &[SampledBody], now: Moment) {
+    /// Takes what filters and monitors have found beside the requests.
+    pub(in crate::fleet) fn observe_reports(&mut self, tick: &Tick, now: Moment) {
+        self.observe_bodies(&tick.bodies, now);
+        self.failing_caller = tick.failing_callers.get(&self.service).cloned();
+        if let Some(streaming) = tick.streaming.get(&self.service) {
+            let seen = &mut self.stages.observed.has_had_streams;
+            seen.candidate |= streaming.contains(&self.attempt.candidate);
+            seen.stable |= streaming.contains(&self.attempt.stable);
+        }
+    }
+
+    fn observe_bodies(&mut self, bodies: &[SampledBody], now: Moment) {
         let (view, Stages { observed, .. }) = self.split();
         let attempt = &view.spec.attempt;
         let build = build_tag(attempt.build_id.as_deref());
@@ -175,15 +186,9 @@ impl Member {
         }
     }
 
-    pub(in crate::fleet) fn observe_streams(&mut self, has_streams: impl Fn(&str) -> bool) {
-        let seen = &mut self.stages.observed.has_had_streams;
-        seen.candidate |= has_streams(&self.attempt.candidate);
-        seen.stable |= has_streams(&self.attempt.stable);
-    }
-
     pub(in crate::fleet) fn observe_hosts(
         &mut self,
-        samples: &Samples,
+        samples: &Tick,
         assessment: Option<Assessment>,
         now: Moment,
     ) {
@@ -214,7 +219,7 @@ impl Member {
     }
 
     /// Observes the guardrails and the routing, and discards the evidence that a declaration has outdated.
-    fn begin_tick(&mut self, samples: &Samples, now: Moment) {
+    fn begin_tick(&mut self, samples: &Tick, now: Moment) {
         let (view, stages) = self.split();
         stages
             .observed

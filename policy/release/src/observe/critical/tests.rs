@@ -6,7 +6,7 @@ use wasm_bindgen_test::wasm_bindgen_test as test;
 
 use super::*;
 use crate::duration::Millis;
-use crate::fleet::{Attempt, Circumstances, Fleet, ReleaseSamples, ReleaseSpec, Samples};
+use crate::fleet::{Attempt, Circumstances, Fleet, ReleaseSamples, ReleaseSpec, Tick};
 use crate::machine::{Action, Alert, Jitter, MovePolicy, Outside, PhaseName, Ramp};
 use crate::samples::{Counts, Gap, Sample};
 use crate::triggers::Trigger;
@@ -78,10 +78,10 @@ impl Run {
             stable: counted(500, 0),
             critical: [("purchases".to_owned(), purchases)].into(),
         };
-        let samples = Samples {
+        let samples = Tick {
             releases: [("shop".to_owned(), samples)].into(),
             interval: Millis::from_secs(1),
-            ..Samples::default()
+            ..Tick::default()
         };
         let now = Moment::from_unix_millis(1_000_000 + self.second * 1000);
         for proposal in self.fleet.tick(&samples, now).proposals {

@@ -7,7 +7,7 @@ use serde::Serialize;
 use strum::IntoStaticStr;
 
 use crate::duration::Millis;
-use crate::finding::{Measure, MeasureKind};
+use crate::finding::{Defect, Measure, MeasureKind};
 use crate::samples::{Ending, Row};
 use crate::settings::{Evidence, RatioLimits};
 use crate::triggers::drift::NOTICEABLE;
@@ -71,7 +71,7 @@ impl Symptom {
             Self::Abandoned => Measure::Unfinished,
             Self::Slow => Measure::Above(limit),
             Self::Refused => Measure::Refused,
-            Self::Slower | Self::Faster => Measure::Other,
+            Self::Slower | Self::Faster => Measure::Other(Defect::Pace),
         }
     }
 }

@@ -3,7 +3,7 @@
 use ombre_plan::outcomes::Remark;
 use serde::{Deserialize, Serialize};
 
-use crate::finding::Measure;
+use crate::finding::{Defect, Measure};
 use crate::samples::{Ending, Row};
 use crate::settings::RatioLimits;
 use crate::tick::{Side, TickRows};
@@ -133,7 +133,7 @@ impl Answer {
     pub(crate) const fn measure(self, limits: &RatioLimits) -> Measure {
         Measure::Answered(match self {
             Self::Error | Self::Interrupted | Self::GraphqlErrors => return Measure::Failed,
-            Self::NoCors => return Measure::Other,
+            Self::NoCors => return Measure::Other(Defect::NoCors),
             Self::Unfinished => return Measure::Unfinished,
             Self::Slow => return Measure::Above(limits.latency),
             Self::Unauthorized => AnswerKind::Status(401),

@@ -3,7 +3,7 @@
 use ombre_plan::active::ActivePlan;
 use ombre_plan::headers::HeaderMap;
 use ombre_plan::protection::{Passage, RescuePair};
-use ombre_plan::verdict::{Edit, Verdict};
+use ombre_plan::verdict::{HeaderEdit, Verdict};
 
 use super::*;
 
@@ -191,7 +191,7 @@ impl World {
                 _ => pair.candidate.clone(),
             };
             routed.write(|edit| {
-                if let Edit::Set("x-ombre-cluster", cluster) = edit {
+                if let HeaderEdit::Set("x-ombre-cluster", cluster) = edit {
                     assert_eq!(cluster, expected.as_bytes());
                 }
             });
