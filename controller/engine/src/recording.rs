@@ -27,7 +27,7 @@ pub enum Input {
     /// The releases when the recording began, by service.
     Releases(BTreeMap<String, RecordedRelease>),
     /// The samples of a tick.
-    Tick(#[serde(deserialize_with = "read_tick")] Tick),
+    Tick(#[serde(deserialize_with = "read_tick")] Box<Tick>),
     /// A pipeline has put a build into a slot, and its release has begun.
     Build {
         /// The service.
@@ -65,8 +65,8 @@ pub struct RecordedRelease {
 }
 
 /// Reads the tick of any release.
-fn read_tick<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Tick, D::Error> {
-    let mut tick = Tick::deserialize(deserializer)?;
+fn read_tick<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Box<Tick>, D::Error> {
+    let mut tick = Box::<Tick>::deserialize(deserializer)?;
     // Up to 0.7.0, samples and statuses were outcomes under the names that reports give them.
     for (name, outcomes) in std::mem::take(&mut tick.outcomes) {
         let (kind, service) = TallyKind::split(&name);

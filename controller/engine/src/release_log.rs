@@ -1,6 +1,6 @@
 //! The releases that the history tells of.
 //!
-//! A release leaves a dozen entries. Each is reduced to a [`Fact`], and a [`Ledger`] folds the facts of a service into one
+//! A release leaves a dozen entries. Each is reduced to a `Fact`, and a `Ledger` folds the facts of a service into one
 //! record for each release. Nothing else is stored, so the releases of earlier versions have records too.
 
 mod dismissal;

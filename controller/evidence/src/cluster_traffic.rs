@@ -48,7 +48,7 @@ impl ClusterTraffic {
         }
     }
 
-    /// The requests of the last [`SPAN`]; `None` as long as they are not known for that long.
+    /// The requests of the last `SPAN`; `None` as long as they are not known for that long.
     pub fn requests(&self, cluster: &str, now: Moment) -> Option<u64> {
         let requests = self.clusters.get(cluster)?;
         let oldest = now.before(SPAN);

@@ -1,5 +1,5 @@
 //! The fallback for Envoys whose filter does not report: cumulative counters that they push, or that their admin address
-//! or a Prometheus has. [`Statistics`] reads them, and [`ReleaseStatistics`] is the `Source` that turns them into
+//! or a Prometheus has. `Statistics` reads them, and `ReleaseStatistics` is the `Source` that turns them into
 //! the rows of a release.
 //!
 //! Pushed statistics arrive over OTLP on the delivery port, which avoids a second set of certificates. Envoy's metrics

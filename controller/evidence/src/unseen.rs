@@ -45,7 +45,7 @@ impl SeenEnvoys {
     }
 
     /// Their number.
-    pub fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.nodes.values().sum::<usize>() + self.nameless
     }
 

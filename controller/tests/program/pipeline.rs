@@ -143,7 +143,7 @@ fn recording() -> String {
     let samples = json!({ "candidate": sample(100), "stable": sample(0) });
     let line = |second: u64| Line {
         at: Moment::from_unix_millis(second * 1000),
-        input: Input::Tick(Tick {
+        input: Input::Tick(Box::new(Tick {
             interval: Millis::from_secs(1),
             releases: [(
                 "shop".to_owned(),
@@ -151,7 +151,7 @@ fn recording() -> String {
             )]
             .into(),
             ..Tick::default()
-        }),
+        })),
     };
     let lines = (1..4).map(|second| serde_json::to_string(&line(second)).unwrap() + "\n");
     lines.collect()

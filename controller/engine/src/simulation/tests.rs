@@ -26,11 +26,11 @@ fn tick(second: u64, (requests, errors): (u64, u64), millis: u64) -> Line {
     let samples: ReleaseSamples = serde_json::from_value(samples).unwrap();
     Line {
         at: Moment::from_unix_millis(second * 1000),
-        input: Input::Tick(Tick {
+        input: Input::Tick(Box::new(Tick {
             interval: Millis::from_secs(1),
             releases: [("shop".to_owned(), samples)].into(),
             ..Tick::default()
-        }),
+        })),
     }
 }
 

@@ -301,6 +301,7 @@ impl StoreAccess {
 
     /// The faults of the open store.
     #[cfg(any(test, feature = "testing"))]
+    #[expect(clippy::expect_used, reason = "a test that cannot go on must stop")]
     pub fn faults(&self) -> &ombre_store::fault::Faults {
         &self.store.get().expect("an open store").faults
     }

@@ -38,9 +38,9 @@ pub(super) fn read(text: &str) -> serde_json::Result<(Line, Option<String>)> {
         stable,
         critical: BTreeMap::new(),
     };
-    let input = Input::Tick(Tick {
+    let input = Input::Tick(Box::new(Tick {
         releases: [(service.clone(), samples)].into(),
         ..Tick::default()
-    });
+    }));
     Ok((Line { at, input }, Some(service)))
 }

@@ -25,7 +25,6 @@ use crate::random::Random;
 
 pub(crate) const SERVICE: &str = "checkout";
 const VERSIONS: [&str; 2] = ["v2", "v1"];
-/// Stands for a version in the tally of the requests that a test diverts.
 
 /// How a version answers a request.
 #[derive(Clone, Copy, Debug)]
