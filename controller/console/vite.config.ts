@@ -10,7 +10,7 @@ export default defineConfig({
     modulePreload: false,
     rolldownOptions: {
       output: {
-        // Without hashes: ../src/api/console.rs embeds the files by name.
+        // Without hashes: ../server/src/api/console.rs embeds the files by name.
         entryFileNames: "console/[name].js",
         assetFileNames: "console/[name][extname]",
         postFooter: ["preact", "uplot"].map(licence).join("\n"),

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use serde_json::Value;
 
-use super::scenario::{FIRST_BUILD, Slot};
+use super::slot::{FIRST_BUILD, Slot};
 
 /// The body of every page of the model shop.
 static PAGE: [u8; 2000] = [b'x'; 2000];

@@ -34,6 +34,7 @@ pub mod random;
 #[cfg(test)]
 mod replay;
 pub mod scenario;
+mod slot;
 pub mod statistics;
 pub mod sweep;
 #[cfg(test)]

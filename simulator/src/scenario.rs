@@ -5,9 +5,8 @@ use std::fmt;
 use ombre_release::machine::Command;
 
 use super::application::Application;
+pub use super::slot::{FIRST_BUILD, Slot};
 
-/// The build that home runs at the start.
-pub const FIRST_BUILD: &str = "r1";
 /// The service of this name is v2 of the first one. Its clients ask that one for v2.
 pub const MEMBER: &str = "shop-v2";
 
@@ -226,13 +225,6 @@ pub enum Target {
     Slot(Slot),
     /// Something that all versions depend on.
     Shared,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Slot {
-    Home,
-    Canary,
-    V2,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -457,34 +449,6 @@ impl Fault {
     pub const fn every(mut self, seconds: u64) -> Self {
         self.period = Some(seconds);
         self
-    }
-}
-
-impl Slot {
-    pub const BOTH: [Self; 2] = [Self::Home, Self::Canary];
-
-    /// The slot with this name, or with this cluster.
-    pub fn named(name: &str) -> Self {
-        match name.rsplit('_').next() {
-            Some("canary") => Self::Canary,
-            Some("v2") => Self::V2,
-            _ => Self::Home,
-        }
-    }
-
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Home => "home",
-            Self::Canary => "canary",
-            Self::V2 => "v2",
-        }
-    }
-
-    pub const fn other(self) -> Self {
-        match self {
-            Self::Home => Self::Canary,
-            Self::Canary | Self::V2 => Self::Home,
-        }
     }
 }
 
