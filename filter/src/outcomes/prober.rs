@@ -243,7 +243,7 @@ mod tests {
             let mut hosts = ["200"; 32];
             hosts[bad] = "301";
             let (_, signals) = probe(of_url(), &hosts);
-            let expected = [Signal::ProbeStatus(7, 301), Signal::Unready(7)];
+            let expected = [Signal::Unready(7), Signal::ProbeStatus(7, 301)];
             assert_eq!(signals, expected, "host {bad}");
         }
         assert_eq!(probe(of_url(), &["200"]), (32 + 9, vec![Signal::Ready(7)]));

@@ -6,7 +6,7 @@ use ombre_plan::decisions::DecisionTable;
 use ombre_plan::document::Revision;
 use ombre_plan::experiments::UnitKey;
 use ombre_plan::headers::HeaderMap;
-use ombre_plan::outcomes::{Ending, MissedFile};
+use ombre_plan::outcomes::{Ending, MissedFile, TallyKind};
 use ombre_plan::protection::{Passage, SharedState, StateStore};
 use ombre_plan::verdict::Verdict;
 
@@ -85,7 +85,7 @@ fn covered_requests_count_against_the_candidate_and_their_group() {
                 .map(move |(outcome, count)| (version, outcome.ending, count))
         });
         assert_eq!(
-            Vec::from_iter(counted.filter(|(version, ..)| *version != "v2 sampled")),
+            Vec::from_iter(counted),
             Vec::from_iter(ending.map(|ending| ("v2", ending, 1)))
         );
         let mut observed = Vec::new();
@@ -133,13 +133,16 @@ fn chunk_that_the_other_build_serves_is_only_sampled() {
         recorder.on_response_headers(&host, 1);
         recorder.on_end(&host, 1);
         let batch = recorder.take(0);
-        let outcome = |version| {
-            let (.., tally) = batch.service("shop").find(|it| it.0 == version)?;
+        let outcome = |kind| {
+            let (.., tally) = batch.tallies("shop", kind).find(|it| it.0 == "v2")?;
             tally.outcomes().next().map(|(outcome, _)| outcome)
         };
-        let missed = outcome("v2 sampled").and_then(|it| MissedFile::in_label(it.route));
+        let missed = outcome(TallyKind::Sample).and_then(|it| MissedFile::in_label(it.route));
         assert_eq!(
-            (outcome("v2").map(|it| it.ending), missed.is_some()),
+            (
+                outcome(TallyKind::Requests).map(|it| it.ending),
+                missed.is_some()
+            ),
             (counted, is_missed),
             "{attempts} attempts, {status}, {kind}"
         );
