@@ -66,13 +66,11 @@ pub use builds::{
 pub use commands::CommandError;
 pub(crate) use commands::ForeignPeer;
 use gates::{GateAnswered, GateClient, Gates};
-pub use handle::Handle;
-pub use handle::Inbox;
+pub use handle::{Handle, Inbox};
 pub use health::Detail;
 pub use imported::{add_sentences, state_after};
 pub use preview::trial_request;
-pub use release_metrics::ALERTS;
-pub use release_metrics::ReleaseMetrics;
+pub use release_metrics::{ALERTS, ReleaseMetrics};
 use runtime::Runtime;
 use sampler::Sampler;
 pub use snapshot::{BreakerView, HOLDS, ReleaseSnapshot, Running, ServiceView};

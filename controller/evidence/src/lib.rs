@@ -17,5 +17,4 @@ pub mod unseen;
 mod wanted;
 
 pub use statistics::{pushed, pushed_filter};
-pub use wanted::serving_clusters;
-pub use wanted::wanted_statistics;
+pub use wanted::{serving_clusters, wanted_statistics};

@@ -16,8 +16,7 @@ mod samples;
 pub mod scrape;
 mod sources;
 
-pub use envoy_stats::pushed_filter;
-pub use envoy_stats::{ClusterReader, Statistic};
+pub use envoy_stats::{ClusterReader, Statistic, pushed_filter};
 pub use samples::ClusterSamples;
 pub(super) use samples::{ReleaseStatistics, envoys_serving};
 pub use scrape::{Reading, ScrapeRequest, Scrapes};

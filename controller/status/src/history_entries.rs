@@ -10,7 +10,7 @@ use ombre_release::fleet::{Attempt, Member, Proposal};
 use ombre_release::machine::{Action, Event, PhaseName, Transition};
 
 use super::chains::Blame;
-use crate::{self as sentences, MoveContext};
+use crate::MoveContext;
 
 /// The rows that are stored with a verdict.
 const STORED_ROWS: usize = 20;
@@ -42,10 +42,7 @@ pub fn of(proposal: &Proposal, known: &MoveContext<'_>) -> Vec<NewEntry> {
                 (&event, &proposal.event),
                 (HistoryEvent::Transition { .. }, Some(Event::Judged { .. }))
             );
-            let rule = known
-                .member
-                .filter(|_| is_verdict)
-                .and_then(sentences::rule);
+            let rule = known.member.filter(|_| is_verdict).and_then(crate::rule);
             if let Some((rule, fields)) = rule.zip(entry.detail.as_object_mut()) {
                 fields.insert("rule".to_owned(), rule.into());
             }
@@ -141,7 +138,7 @@ fn of_event(
             if known.is_return() && !state.waits {
                 format!("users are returning to {}", attempt.candidate)
             } else {
-                with_declared(sentences::began(attempt, state), known)
+                with_declared(crate::began(attempt, state), known)
             },
             HistoryEvent::Begun {
                 attempt: versions.into(),
@@ -150,14 +147,14 @@ fn of_event(
         ),
         Some(Event::Command(request)) => match proposal.refusal() {
             None => (
-                sentences::given(request, &attempt.candidate),
+                crate::given(request, &attempt.candidate),
                 HistoryEvent::Command(CommandEvent::Release {
                     command: request.command,
                     request: request.key.clone(),
                 }),
             ),
             Some(refusal) => (
-                sentences::refused(request, refusal),
+                crate::refused(request, refusal),
                 HistoryEvent::Refused {
                     command: (&request.command).into(),
                     refusal: (&refusal).into(),
@@ -165,14 +162,14 @@ fn of_event(
             ),
         },
         Some(Event::Gate { name, answer, .. }) if approval_before != Some(&state.approval) => (
-            sentences::gate_answered(name, answer, attempt, state),
+            crate::gate_answered(name, answer, attempt, state),
             HistoryEvent::Gate {
                 gate: name.clone(),
                 answer: answer.into(),
             },
         ),
         Some(Event::Edited) => (
-            sentences::edited(&proposal.service, attempt, state),
+            crate::edited(&proposal.service, attempt, state),
             HistoryEvent::Edit {
                 weight: (&state.weight).into(),
                 pending_edit: state.pending_edit.as_ref().into(),
@@ -219,7 +216,7 @@ fn of_action(
                 (Some(build), Some(_)) => {
                     format!("build {build} is promoted: it serves all users of {service}")
                 }
-                _ => sentences::promoted(service, attempt, is_limited),
+                _ => crate::promoted(service, attempt, is_limited),
             };
             if let Some(member) = known.member.filter(|member| member.is_judged()) {
                 text = format!("{text}. {}", super::seen::seen(member));
@@ -235,7 +232,7 @@ fn of_action(
         }
         Action::ReportTest => {
             let test = state.tests.last()?;
-            let text = sentences::test(test, attempt);
+            let text = crate::test(test, attempt);
             (text, HistoryEvent::Test { test: test.into() })
         }
         Action::Alert(alert) => (
@@ -243,7 +240,7 @@ fn of_action(
                 .member
                 .and_then(|member| super::verdict::alert(*alert, state, member))
                 .unwrap_or_else(|| {
-                    sentences::alert_in_full(*alert, service, (attempt, &state.phase), judgement)
+                    crate::alert_in_full(*alert, service, (attempt, &state.phase), judgement)
                 }),
             HistoryEvent::Alert(AlertEvent::Release {
                 alert: alert.into(),
