@@ -1,5 +1,6 @@
 //! Replaces files by a rename, which Envoy and the controller watch for, and which never shows half a file.
 
+use std::ffi::OsStr;
 use std::fs::{self, File, Permissions};
 use std::io::{self, Write};
 use std::os::unix::fs::PermissionsExt;
@@ -25,10 +26,9 @@ pub fn replace(
     let (Some(folder), Some(name)) = (path.parent(), path.file_name()) else {
         return Err(io::ErrorKind::IsADirectory.into());
     };
-    let prefix = format!(".{}.draft-", name.display());
-    remove_drafts(folder, &prefix)?;
+    remove_drafts(folder, name)?;
     let mut draft = tempfile::Builder::new()
-        .prefix(&prefix)
+        .prefix(&draft_prefix(name))
         .permissions(Permissions::from_mode(mode))
         .tempfile_in(folder)?;
     prepare(draft.as_file())?;
@@ -38,14 +38,21 @@ pub fn replace(
     File::open(folder)?.sync_all()
 }
 
+/// Whether `candidate` names a draft of the file `name` in the same folder.
+#[must_use]
+pub fn is_draft_of(candidate: &OsStr, name: &OsStr) -> bool {
+    let prefix = draft_prefix(name);
+    candidate.as_encoded_bytes().starts_with(prefix.as_bytes())
+}
+
+fn draft_prefix(name: &OsStr) -> String {
+    format!(".{}.draft-", name.display())
+}
+
 /// A writer that was killed has left its draft.
-fn remove_drafts(folder: &Path, prefix: &str) -> io::Result<()> {
+fn remove_drafts(folder: &Path, name: &OsStr) -> io::Result<()> {
     for entry in fs::read_dir(folder)?.flatten() {
-        if entry
-            .file_name()
-            .as_encoded_bytes()
-            .starts_with(prefix.as_bytes())
-        {
+        if is_draft_of(&entry.file_name(), name) {
             // The new draft has another name, so one that remains does no harm.
             let _ = fs::remove_file(entry.path());
         }

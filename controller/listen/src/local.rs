@@ -20,7 +20,7 @@ const FOLDER_OF_GROUP: u32 = 0o750;
 const SOCKET_OF_GROUP: u32 = 0o660;
 const SOCKET_OF_OWNER: u32 = 0o600;
 const FILE_OF_GROUP: u32 = 0o640;
-/// The next [`LAST_KNOWN_FILE`], while it is written.
+/// The draft of [`LAST_KNOWN_FILE`] that a killed 0.7.0 leaves.
 const DRAFT: &str = "last-known.new";
 /// Keeps the last-known documents, which have the policy's tokens, out of Git.
 const IGNORE: &str = ".gitignore";
@@ -86,10 +86,11 @@ impl SocketFolder {
         for entry in fs::read_dir(path).map_err(failed)? {
             let entry = entry.map_err(failed)?;
             let (name, kind) = (entry.file_name(), entry.file_type().map_err(failed)?);
-            let is_own = kind.is_file()
-                && [LAST_KNOWN_FILE, DRAFT, IGNORE]
-                    .iter()
-                    .any(|it| name == *it);
+            let is_named = [LAST_KNOWN_FILE, DRAFT, IGNORE]
+                .iter()
+                .any(|it| name == *it);
+            let is_draft = ombre_disk::is_draft_of(&name, LAST_KNOWN_FILE.as_ref());
+            let is_own = kind.is_file() && (is_named || is_draft);
             if !kind.is_socket() && !is_own {
                 return Err(SocketError::Shared(path.to_owned()));
             }

@@ -81,3 +81,23 @@ fn path_has_at_most_107_bytes_and_is_not_abstract() {
         }
     }
 }
+
+#[test]
+fn draft_of_a_killed_controller_does_not_prevent_a_start() {
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join(LAST_KNOWN_FILE);
+    // A second link keeps the draft's name, as if the writer had been killed before the rename.
+    let kept = tempfile::tempdir().unwrap();
+    let keep_draft = |_: &File| {
+        let draft = fs::read_dir(directory.path())?.next().unwrap()?;
+        fs::hard_link(draft.path(), kept.path().join(draft.file_name()))
+    };
+    ombre_disk::replace(&path, b"documents", ombre_disk::PRIVATE, keep_draft).unwrap();
+
+    let folder = SocketFolder::for_group(kept.path(), None).unwrap();
+    folder.replace_last_known(b"newer").unwrap();
+
+    assert_eq!(folder.last_known().unwrap(), b"newer");
+    let entries = fs::read_dir(kept.path()).unwrap();
+    assert_eq!(entries.count(), 2, "only `last-known` and `.gitignore`");
+}
