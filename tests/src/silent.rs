@@ -1,5 +1,6 @@
 //! An xDS client that subscribes like an Envoy, but does not answer any response until [`Silent::speak`].
 
+use ombre_xds::proto;
 use std::path::Path;
 use std::time::Duration;
 
@@ -107,11 +108,10 @@ async fn open(socket: &Path, name: &str) -> Result<(Requests, Streaming<Discover
     let responses = Ads::new(channel)
         .stream_aggregated_resources(stream)
         .await?;
-    let node = Node {
+    let node = proto!(Node {
         id: name.to_owned(),
         cluster: "edge".to_owned(),
-        ..Node::default()
-    };
+    });
     let requests = Requests {
         sender,
         node: Some(node),
@@ -136,14 +136,13 @@ impl Requests {
         let (version_info, response_nonce) = response
             .map(|response| (response.version_info.clone(), response.nonce.clone()))
             .unwrap_or_default();
-        let request = DiscoveryRequest {
+        let request = proto!(DiscoveryRequest {
             node: self.node.take(),
             type_url: format!("type.googleapis.com/envoy.config.{url}"),
             resource_names: names.iter().map(|name| (*name).to_owned()).collect(),
             version_info,
             response_nonce,
-            ..DiscoveryRequest::default()
-        };
+        });
         let sent = self.sender.send(request).await;
         sent.context("the stream ended")
     }

@@ -1,5 +1,6 @@
 //! A service that tags requests for Envoy's `ext_authz` filter, as `envoy/lifecycle.yaml` has it.
 
+use ombre_xds::proto;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use anyhow::Result;
@@ -85,14 +86,12 @@ impl Authorization for Service {
         let http = request.and_then(|it| it.http).unwrap_or_default();
         let mut headers = Vec::new();
         if http.headers.contains_key(self.header) {
-            headers.push(HeaderValueOption {
-                header: Some(HeaderValue {
+            headers.push(proto!(HeaderValueOption {
+                header: Some(proto!(HeaderValue {
                     key: "x-traffic-tag".to_owned(),
                     value: self.tag.to_owned(),
-                    ..HeaderValue::default()
-                }),
-                ..HeaderValueOption::default()
-            });
+                })),
+            }));
         }
         if !http.body.is_empty() {
             let bodies = self.bodies.lock();
@@ -100,13 +99,9 @@ impl Authorization for Service {
                 .unwrap_or_else(PoisonError::into_inner)
                 .push(http.body);
         }
-        let answer = CheckResponse {
-            http_response: Some(HttpResponse::OkResponse(OkHttpResponse {
-                headers,
-                ..OkHttpResponse::default()
-            })),
-            ..CheckResponse::default()
-        };
+        let answer = proto!(CheckResponse {
+            http_response: Some(HttpResponse::OkResponse(proto!(OkHttpResponse { headers }))),
+        });
         Ok(Response::new(answer))
     }
 }

@@ -2,6 +2,7 @@
 //! names only the version of what it has, and deletes what the first response leaves out. The clusters that
 //! its routes refer to must therefore be known, also after a restart of the controller.
 
+use crate::proto;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
@@ -81,16 +82,16 @@ impl Archive {
 /// Length-delimited messages of the protocol.
 fn encode(states: &VecDeque<State>) -> Vec<u8> {
     let messages = states.iter().map(|state| {
-        let resources = state.clusters.iter().map(|one| pb::Resource {
-            name: one.name().to_owned(),
-            resource: Some(one.to_any(Type::Cluster)),
-            ..pb::Resource::default()
+        let resources = state.clusters.iter().map(|one| {
+            proto!(pb::Resource {
+                name: one.name().to_owned(),
+                resource: Some(one.to_any(Type::Cluster)),
+            })
         });
-        let message = pb::DeltaDiscoveryResponse {
+        let message = proto!(pb::DeltaDiscoveryResponse {
             system_version_info: state.version.to_string(),
             resources: resources.collect(),
-            ..pb::DeltaDiscoveryResponse::default()
-        };
+        });
         message.encode_length_delimited_to_vec()
     });
     messages.flatten().collect()

@@ -4,6 +4,7 @@
 pub mod archive;
 pub mod message;
 pub mod node;
+mod protobuf;
 pub mod registry;
 pub mod resources;
 pub mod server;

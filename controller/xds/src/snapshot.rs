@@ -1,6 +1,7 @@
 //! The resources of an Envoy. Each version is a hash of the content, so that two controllers, or one before
 //! and after a restart, use the same versions.
 
+use crate::proto;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::str::FromStr;
@@ -163,10 +164,10 @@ impl Resource {
 
     /// The message as an `Any` of this type.
     pub(crate) fn to_any(&self, kind: Type) -> Any {
-        Any {
+        proto!(Any {
             type_url: kind.url().to_owned(),
             value: self.body.clone(),
-        }
+        })
     }
 
     /// The policy and the decisions of the snapshot that it was added to.

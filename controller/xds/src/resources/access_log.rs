@@ -1,5 +1,6 @@
 //! A listener's access log, on Envoy's standard output.
 
+use crate::proto;
 use envoy_types::pb::envoy::config::accesslog::v3::access_log::ConfigType as LogConfig;
 use envoy_types::pb::envoy::config::accesslog::v3::access_log_filter::FilterSpecifier;
 use envoy_types::pb::envoy::config::accesslog::v3::comparison_filter::Op;
@@ -26,29 +27,30 @@ pub(super) fn message(logged: policy::AccessLog) -> AccessLog {
         policy::AccessLog::Errors => (500, ""),
         policy::AccessLog::All => (0, CLIENT),
     };
-    let from = ComparisonFilter {
+    let from = proto!(ComparisonFilter {
         op: Op::Ge.into(),
-        value: Some(RuntimeUInt32 {
+        value: Some(proto!(RuntimeUInt32 {
             default_value: lowest_status,
             runtime_key: "ombre.log_from".to_owned(),
-        }),
-    };
+        })),
+    });
     let line = source(data_source::Specifier::InlineString(
         [LINE, client, "\n"].concat(),
     ));
-    let format = SubstitutionFormatString {
+    let format = proto!(SubstitutionFormatString {
         format: Some(Format::TextFormatSource(line)),
-        ..SubstitutionFormatString::default()
-    };
-    AccessLog {
+    });
+    proto!(AccessLog {
         name: "envoy.access_loggers.stdout".to_owned(),
-        filter: Some(AccessLogFilter {
-            filter_specifier: Some(FilterSpecifier::StatusCodeFilter(StatusCodeFilter {
-                comparison: Some(from),
-            })),
-        }),
-        config_type: Some(LogConfig::TypedConfig(pack_any(StdoutAccessLog {
+        filter: Some(proto!(AccessLogFilter {
+            filter_specifier: Some(FilterSpecifier::StatusCodeFilter(proto!(
+                StatusCodeFilter {
+                    comparison: Some(from),
+                }
+            ))),
+        })),
+        config_type: Some(LogConfig::TypedConfig(pack_any(proto!(StdoutAccessLog {
             access_log_format: Some(AccessLogFormat::LogFormat(format)),
-        }))),
-    }
+        })))),
+    })
 }

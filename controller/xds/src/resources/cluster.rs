@@ -1,5 +1,6 @@
 //! CDS: a cluster with endpoints from EDS or DNS.
 
+use crate::proto;
 use std::collections::HashMap;
 
 use envoy_types::pb::envoy::config::cluster::v3::cluster::{
@@ -42,7 +43,7 @@ pub(super) fn message(cluster: &Cluster) -> Message {
     let tls = cluster.tls.as_ref();
     let health_checks = cluster.health_check.iter();
     let options = cluster.http2.then(|| http_options(cluster, None));
-    Message {
+    proto!(Message {
         name: cluster.name.clone(),
         cluster_discovery_type: Some(ClusterDiscoveryType::Type(kind.into())),
         eds_cluster_config,
@@ -61,18 +62,17 @@ pub(super) fn message(cluster: &Cluster) -> Message {
         transport_socket: tls.map(|tls| tls::upstream(tls, cluster.http2)),
         // At most one entry, because the order of a larger map would not be stable.
         typed_extension_protocol_options: HashMap::from_iter(options),
-        ..Message::default()
-    }
+    })
 }
 
 /// The same cluster with endpoints from EDS in any case.
 pub(super) fn by_eds(cluster: &Cluster) -> Message {
-    Message {
+    proto!(Message {
         cluster_discovery_type: Some(ClusterDiscoveryType::Type(DiscoveryType::Eds.into())),
         eds_cluster_config: Some(eds()),
         load_assignment: None,
         ..message(cluster)
-    }
+    })
 }
 
 /// A second cluster with the same hosts, which it contains, and does not probe again.
@@ -83,12 +83,12 @@ pub(super) fn unprobed(name: String, cluster: &Cluster) -> Message {
         message.eds_cluster_config = None;
         message.load_assignment = Some(endpoint::message(&name, endpoints));
     }
-    Message {
+    proto!(Message {
         name,
         health_checks: Vec::new(),
         outlier_detection: None,
         ..message
-    }
+    })
 }
 
 /// The twin of an HTTP/2 cluster for WebSockets. Few servers accept those over HTTP/2.
@@ -96,10 +96,10 @@ pub(super) fn for_upgrades(cluster: &Cluster) -> Option<Message> {
     let mut plain = cluster.http2.then(|| cluster.clone())?;
     plain.http2 = false;
     let twin = unprobed([UPGRADES_PREFIX, &cluster.name].concat(), &plain);
-    Some(Message {
+    Some(proto!(Message {
         outlier_detection: cluster.outlier_detection.as_ref().map(outlier_detection),
         ..twin
-    })
+    }))
 }
 
 /// Stands for a cluster, and uses the first of its `members` that has a healthy host.
@@ -113,11 +113,11 @@ pub(super) fn aggregate(
     for thresholds in &mut breakers.thresholds {
         thresholds.max_retries = thresholds.max_requests;
     }
-    let kind = CustomClusterType {
+    let kind = proto!(CustomClusterType {
         name: "envoy.clusters.aggregate".to_owned(),
-        typed_config: Some(pack_any(ClusterConfig { clusters: members })),
-    };
-    Message {
+        typed_config: Some(pack_any(proto!(ClusterConfig { clusters: members }))),
+    });
+    proto!(Message {
         name: cluster.name.clone(),
         cluster_discovery_type: Some(ClusterDiscoveryType::ClusterType(kind)),
         lb_policy: LbPolicy::ClusterProvided.into(),
@@ -126,15 +126,13 @@ pub(super) fn aggregate(
             cluster,
             Some(retry_policy),
         )]),
-        ..Message::default()
-    }
+    })
 }
 
 fn eds() -> EdsClusterConfig {
-    EdsClusterConfig {
+    proto!(EdsClusterConfig {
         eds_config: Some(ads(NO_LIMIT)),
-        ..EdsClusterConfig::default()
-    }
+    })
 }
 
 fn http_options(cluster: &Cluster, retry_policy: Option<RetryPolicy>) -> (String, Any) {
@@ -142,41 +140,37 @@ fn http_options(cluster: &Cluster, retry_policy: Option<RetryPolicy>) -> (String
         true => ProtocolConfig::Http2ProtocolOptions(http2_windows()),
         false => ProtocolConfig::HttpProtocolOptions(Http1ProtocolOptions::default()),
     };
-    let options = pack_any(HttpProtocolOptions {
-        upstream_protocol_options: Some(UpstreamProtocolOptions::ExplicitHttpConfig(
+    let options = pack_any(proto!(HttpProtocolOptions {
+        upstream_protocol_options: Some(UpstreamProtocolOptions::ExplicitHttpConfig(proto!(
             ExplicitHttpConfig {
                 protocol_config: Some(protocol),
-            },
-        )),
+            }
+        ),)),
         retry_policy,
-        ..HttpProtocolOptions::default()
-    });
+    }));
     (HTTP_OPTIONS.to_owned(), options)
 }
 
 fn circuit_breakers(limits: &policy::CircuitBreakers) -> CircuitBreakers {
-    let requests = Thresholds {
+    let requests = proto!(Thresholds {
         max_connections: number(limits.connections),
         max_pending_requests: number(limits.pending),
         max_requests: number(limits.requests),
-        ..Thresholds::default()
-    };
+    });
     // All of them may reconnect at once.
-    let streams = Thresholds {
+    let streams = proto!(Thresholds {
         priority: STREAMS.into(),
         max_connections: number(limits.streams),
         max_pending_requests: number(limits.streams),
         max_requests: number(limits.streams),
-        ..Thresholds::default()
-    };
-    CircuitBreakers {
+    });
+    proto!(CircuitBreakers {
         thresholds: vec![requests, streams],
-        ..CircuitBreakers::default()
-    }
+    })
 }
 
 fn outlier_detection(limits: &policy::OutlierDetection) -> OutlierDetection {
-    OutlierDetection {
+    proto!(OutlierDetection {
         // Distinguishes unreachable hosts from hosts that answer with 5xx.
         split_external_local_origin_errors: true,
         consecutive_5xx: number(limits.consecutive_5xx),
@@ -186,6 +180,5 @@ fn outlier_detection(limits: &policy::OutlierDetection) -> OutlierDetection {
         max_ejection_percent: number(limits.max_ejection_percent),
         // A host that answers each request with 500 may well accept connections.
         successful_active_health_check_uneject_host: flag(false),
-        ..OutlierDetection::default()
-    }
+    })
 }

@@ -4,6 +4,7 @@
 //! has no such command, and Envoy's images have no HTTP client for a `preStop` hook. A health check can send that request,
 //! and also reaches the pods that an older chart has started.
 
+use crate::proto;
 use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4};
 
 use envoy_types::pb::envoy::config::cluster::v3::Cluster;
@@ -21,25 +22,22 @@ const ADMIN: SocketAddr = SocketAddr::V4(SocketAddrV4::new(Ipv4Addr::LOCALHOST, 
 const INTERVAL: Millis = Millis::from_secs(1);
 
 pub(super) fn cluster() -> Cluster {
-    let request = HttpHealthCheck {
+    let request = proto!(HttpHealthCheck {
         method: RequestMethod::Post.into(),
         path: "/healthcheck/fail".to_owned(),
         host: "localhost".to_owned(),
-        ..HttpHealthCheck::default()
-    };
-    let check = HealthCheck {
+    });
+    let check = proto!(HealthCheck {
         interval: Some(duration(INTERVAL)),
         no_traffic_interval: Some(duration(INTERVAL)),
         timeout: Some(duration(INTERVAL)),
         unhealthy_threshold: number(1),
         healthy_threshold: number(1),
         health_checker: Some(HealthChecker::HttpHealthCheck(request)),
-        ..HealthCheck::default()
-    };
-    Cluster {
+    });
+    proto!(Cluster {
         name: NAME.to_owned(),
         load_assignment: Some(endpoint::with_fallback(NAME, &[ADMIN], &[])),
         health_checks: vec![check],
-        ..Cluster::default()
-    }
+    })
 }

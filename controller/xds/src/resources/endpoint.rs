@@ -1,5 +1,6 @@
 //! EDS: the hosts of a cluster, their weights and health.
 
+use crate::proto;
 use std::net::SocketAddr;
 
 use envoy_types::pb::envoy::config::core::v3::{Address, HealthStatus};
@@ -27,16 +28,14 @@ pub(super) fn with_fallback(
     fallback: &[Endpoint],
 ) -> ClusterLoadAssignment {
     let mut message = assignment(cluster, hosts.iter().map(address).map(host).collect());
-    message.policy = Some(Policy {
+    message.policy = Some(proto!(Policy {
         overprovisioning_factor: number(ONE_HOST_SUFFICES),
-        ..Policy::default()
-    });
+    }));
     if !fallback.is_empty() {
-        message.endpoints.push(LocalityLbEndpoints {
+        message.endpoints.push(proto!(LocalityLbEndpoints {
             lb_endpoints: fallback.iter().map(endpoint).collect(),
             priority: 1,
-            ..LocalityLbEndpoints::default()
-        });
+        }));
     }
     message
 }
@@ -47,14 +46,10 @@ pub(super) fn by_name(cluster: &str, name: &str, port: u16) -> ClusterLoadAssign
 }
 
 fn assignment(cluster: &str, lb_endpoints: Vec<LbEndpoint>) -> ClusterLoadAssignment {
-    ClusterLoadAssignment {
+    proto!(ClusterLoadAssignment {
         cluster_name: cluster.to_owned(),
-        endpoints: vec![LocalityLbEndpoints {
-            lb_endpoints,
-            ..LocalityLbEndpoints::default()
-        }],
-        ..ClusterLoadAssignment::default()
-    }
+        endpoints: vec![proto!(LocalityLbEndpoints { lb_endpoints })],
+    })
 }
 
 fn endpoint(endpoint: &Endpoint) -> LbEndpoint {
@@ -63,19 +58,17 @@ fn endpoint(endpoint: &Endpoint) -> LbEndpoint {
         Health::Draining => HealthStatus::Draining,
         Health::Unhealthy => HealthStatus::Unhealthy,
     };
-    LbEndpoint {
+    proto!(LbEndpoint {
         health_status: health.into(),
         load_balancing_weight: number(endpoint.weight),
         ..host(address(&endpoint.address))
-    }
+    })
 }
 
 fn host(address: Address) -> LbEndpoint {
-    LbEndpoint {
-        host_identifier: Some(HostIdentifier::Endpoint(Host {
+    proto!(LbEndpoint {
+        host_identifier: Some(HostIdentifier::Endpoint(proto!(Host {
             address: Some(address),
-            ..Host::default()
-        })),
-        ..LbEndpoint::default()
-    }
+        }))),
+    })
 }

@@ -1,5 +1,6 @@
 //! ECDS: the filter, with the policy and the decisions as its configuration.
 
+use crate::proto;
 use envoy_types::pb::envoy::config::core::v3::async_data_source::Specifier;
 use envoy_types::pb::envoy::config::core::v3::{
     AsyncDataSource, BackoffStrategy, TypedExtensionConfig, data_source,
@@ -31,16 +32,16 @@ pub(super) fn message(
     configuration: &[u8],
     kind: FilterKind,
 ) -> TypedExtensionConfig {
-    let documents = pack_any(BytesValue {
+    let documents = pack_any(proto!(BytesValue {
         value: configuration.to_vec(),
-    });
-    TypedExtensionConfig {
+    }));
+    proto!(TypedExtensionConfig {
         name: NAME.to_owned(),
         typed_config: Some(match kind {
             FilterKind::Wasm => pack_any(wasm(code, documents)),
             FilterKind::Module => pack_any(module(documents)),
         }),
-    }
+    })
 }
 
 /// The type inside [`message`].
@@ -53,38 +54,34 @@ pub(super) fn type_url(kind: FilterKind) -> String {
 
 /// As in `envoy/native.yaml`. Each Envoy finds `libombre.so` by itself.
 fn module(documents: Any) -> DynamicModuleFilter {
-    DynamicModuleFilter {
-        dynamic_module_config: Some(DynamicModuleConfig {
+    proto!(DynamicModuleFilter {
+        dynamic_module_config: Some(proto!(DynamicModuleConfig {
             name: NAME.to_owned(),
             do_not_close: true,
             metrics_namespace: "wasmcustom".to_owned(),
-            ..DynamicModuleConfig::default()
-        }),
+        })),
         filter_name: "ombre_worker".to_owned(),
         filter_config: Some(documents),
-        ..DynamicModuleFilter::default()
-    }
+    })
 }
 
 fn wasm(code: FilterCode, documents: Any) -> Wasm {
-    let plugin = PluginConfig {
+    let plugin = proto!(PluginConfig {
         name: NAME.to_owned(),
         root_id: "worker".to_owned(),
         configuration: Some(documents),
         // After a crash the next request gets a new VM.
         failure_policy: FailurePolicy::FailReload.into(),
-        reload_config: Some(ReloadConfig {
-            backoff: Some(BackoffStrategy {
+        reload_config: Some(proto!(ReloadConfig {
+            backoff: Some(proto!(BackoffStrategy {
                 base_interval: Some(duration(BACKOFF)),
-                ..BackoffStrategy::default()
-            }),
-        }),
+            })),
+        })),
         vm: Some(Vm::VmConfig(vm(code))),
-        ..PluginConfig::default()
-    };
-    Wasm {
+    });
+    proto!(Wasm {
         config: Some(plugin),
-    }
+    })
 }
 
 /// Does not depend on the policy, so that a new one needs no new VM.
@@ -94,16 +91,14 @@ fn vm(code: FilterCode) -> VmConfig {
         FilterCode::Inline(bytes) => source(data_source::Specifier::InlineBytes(bytes.to_vec())),
     };
     let keys = ["ROUTE_VERSION", "ROUTE_FEATURES", "DISABLE_ROUTES"];
-    VmConfig {
+    proto!(VmConfig {
         vm_id: NAME.to_owned(),
         runtime: "envoy.wasm.runtime.v8".to_owned(),
-        code: Some(AsyncDataSource {
+        code: Some(proto!(AsyncDataSource {
             specifier: Some(Specifier::Local(code)),
-        }),
-        environment_variables: Some(EnvironmentVariables {
+        })),
+        environment_variables: Some(proto!(EnvironmentVariables {
             host_env_keys: keys.map(str::to_owned).into(),
-            ..EnvironmentVariables::default()
-        }),
-        ..VmConfig::default()
-    }
+        })),
+    })
 }

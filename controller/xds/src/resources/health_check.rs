@@ -1,5 +1,6 @@
 //! The active health checks of a cluster. Hosts that do nothing for them must survive them.
 
+use crate::proto;
 use envoy_types::pb::envoy::config::core::v3::HealthCheck as Message;
 use envoy_types::pb::envoy::config::core::v3::health_check::{
     HealthChecker, HttpHealthCheck, TcpHealthCheck,
@@ -13,7 +14,7 @@ use super::proto::{duration, flag, number};
 const JITTER_PERCENT: u32 = 10;
 
 pub(super) fn message(check: &HealthCheck, http2: bool) -> Message {
-    Message {
+    proto!(Message {
         interval: Some(duration(check.interval)),
         interval_jitter_percent: JITTER_PERCENT,
         // Envoy asks the hosts of an idle cluster once a minute. An idle stable version must be able to take over.
@@ -27,8 +28,7 @@ pub(super) fn message(check: &HealthCheck, http2: bool) -> Message {
             Probe::Connect => HealthChecker::TcpHealthCheck(TcpHealthCheck::default()),
             Probe::Get { path, host } => HealthChecker::HttpHealthCheck(get(path, host, http2)),
         }),
-        ..Message::default()
-    }
+    })
 }
 
 fn get(path: &str, host: &str, http2: bool) -> HttpHealthCheck {
@@ -36,15 +36,14 @@ fn get(path: &str, host: &str, http2: bool) -> HttpHealthCheck {
         true => CodecClientType::Http2,
         false => CodecClientType::Http1,
     };
-    HttpHealthCheck {
+    proto!(HttpHealthCheck {
         path: path.to_owned(),
         host: host.to_owned(),
         // The end is not part of the range.
-        expected_statuses: vec![Int64Range {
+        expected_statuses: vec![proto!(Int64Range {
             start: 200,
             end: 400,
-        }],
+        })],
         codec_client_type: codec.into(),
-        ..HttpHealthCheck::default()
-    }
+    })
 }

@@ -6,6 +6,7 @@
 //! While the controller is away, a listed address may go to a pod of another service. So the list expires, and the cluster
 //! that routes name is an aggregate of it and of the Service's address.
 
+use crate::proto;
 use std::net::SocketAddr;
 
 use envoy_types::pb::envoy::config::cluster::v3::Cluster as Message;
@@ -38,12 +39,12 @@ pub const POD_LIFETIME: Millis = Millis::from_secs(30);
 
 /// The aggregate and its members. Their names begin with `_`, so that Envoy adds them before the aggregate.
 pub(super) fn clusters(cluster: &Cluster) -> [Message; 3] {
-    let pods = Message {
+    let pods = proto!(Message {
         name: list_name(cluster),
         // An aggregate counts only responses. This way, all statistics keep the policy's name.
         alt_stat_name: cluster.name.clone(),
         ..cluster::by_eds(cluster)
-    };
+    });
     let service = cluster::unprobed(service_name(cluster), cluster);
     let members = vec![pods.name.clone(), service.name.clone()];
     [
@@ -86,29 +87,28 @@ fn service_name(cluster: &Cluster) -> String {
 
 pub(super) fn keep_bodies(routes: &mut RouteConfiguration) {
     for host in &mut routes.virtual_hosts {
-        host.request_body_buffer_limit = Some(UInt64Value {
+        host.request_body_buffer_limit = Some(proto!(UInt64Value {
             value: RETRIED_BODY_BYTES,
-        });
+        }));
     }
 }
 
 fn retry_policy() -> RetryPolicy {
-    let next_priority = pack_any(PreviousPrioritiesConfig {
+    let next_priority = pack_any(proto!(PreviousPrioritiesConfig {
         update_frequency: 1,
-    });
-    let other_host = pack_any(PreviousHostsPredicate {});
-    RetryPolicy {
+    }));
+    let other_host = pack_any(proto!(PreviousHostsPredicate {}));
+    proto!(RetryPolicy {
         retry_on: RETRY_ON.to_owned(),
         num_retries: number(RETRIES),
-        retry_priority: Some(RetryPriority {
+        retry_priority: Some(proto!(RetryPriority {
             name: "envoy.retry_priorities.previous_priorities".to_owned(),
             config_type: Some(retry_priority::ConfigType::TypedConfig(next_priority)),
-        }),
-        retry_host_predicate: vec![RetryHostPredicate {
+        })),
+        retry_host_predicate: vec![proto!(RetryHostPredicate {
             name: "envoy.retry_host_predicates.previous_hosts".to_owned(),
             config_type: Some(retry_host_predicate::ConfigType::TypedConfig(other_host)),
-        }],
+        })],
         host_selection_retry_max_attempts: REDRAWS,
-        ..RetryPolicy::default()
-    }
+    })
 }

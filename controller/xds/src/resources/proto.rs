@@ -1,5 +1,6 @@
 //! Small messages that all resources use.
 
+use crate::proto;
 use std::net::SocketAddr;
 
 use envoy_types::pb::envoy::config::core::v3::RoutingPriority;
@@ -33,11 +34,10 @@ const CONNECTION_WINDOW: u32 = 1 << 20;
 
 /// Flow control windows of a stream and a connection.
 pub(super) fn http2_windows() -> Http2ProtocolOptions {
-    Http2ProtocolOptions {
+    proto!(Http2ProtocolOptions {
         initial_stream_window_size: number(STREAM_WINDOW),
         initial_connection_window_size: number(CONNECTION_WINDOW),
-        ..Http2ProtocolOptions::default()
-    }
+    })
 }
 
 pub(super) fn address(address: &SocketAddr) -> Address {
@@ -46,23 +46,23 @@ pub(super) fn address(address: &SocketAddr) -> Address {
 
 /// The address of a DNS cluster.
 pub(super) fn named_address(host: &str, port: u16) -> Address {
-    Address {
-        address: Some(AddressKind::SocketAddress(SocketAddress {
+    proto!(Address {
+        address: Some(AddressKind::SocketAddress(proto!(SocketAddress {
             address: host.to_owned(),
             port_specifier: Some(PortSpecifier::PortValue(u32::from(port))),
-            ..SocketAddress::default()
-        })),
-    }
+        }))),
+    })
 }
 
 /// Resources from the ADS stream. Envoy continues without them after `patience`. Zero means no limit.
 pub(super) fn ads(patience: Millis) -> ConfigSource {
-    ConfigSource {
+    proto!(ConfigSource {
         initial_fetch_timeout: Some(duration(patience)),
-        config_source_specifier: Some(ConfigSourceSpecifier::Ads(AggregatedConfigSource {})),
+        config_source_specifier: Some(ConfigSourceSpecifier::Ads(proto!(
+            AggregatedConfigSource {}
+        ))),
         resource_api_version: ApiVersion::V3.into(),
-        ..ConfigSource::default()
-    }
+    })
 }
 
 /// A file on Envoy's machine.
@@ -71,27 +71,26 @@ pub(super) fn file(path: &str) -> DataSource {
 }
 
 pub(super) fn source(specifier: Specifier) -> DataSource {
-    DataSource {
+    proto!(DataSource {
         specifier: Some(specifier),
-        ..DataSource::default()
-    }
+    })
 }
 
 pub(super) fn duration(span: Millis) -> Duration {
     let millis = span.get();
-    Duration {
+    proto!(Duration {
         // Validation limits durations to days.
         seconds: i64::try_from(millis / 1000).unwrap_or(i64::MAX),
         nanos: i32::try_from(millis % 1000).unwrap_or_default() * 1_000_000,
-    }
+    })
 }
 
-pub(super) const fn number(value: u32) -> Option<UInt32Value> {
-    Some(UInt32Value { value })
+pub(super) fn number(value: u32) -> Option<UInt32Value> {
+    Some(proto!(UInt32Value { value }))
 }
 
-pub(super) const fn flag(value: bool) -> Option<BoolValue> {
-    Some(BoolValue { value })
+pub(super) fn flag(value: bool) -> Option<BoolValue> {
+    Some(proto!(BoolValue { value }))
 }
 
 pub(super) fn exactly(text: &str) -> StringMatcher {
@@ -99,8 +98,7 @@ pub(super) fn exactly(text: &str) -> StringMatcher {
 }
 
 pub(super) fn matcher(pattern: MatchPattern) -> StringMatcher {
-    StringMatcher {
+    proto!(StringMatcher {
         match_pattern: Some(pattern),
-        ..StringMatcher::default()
-    }
+    })
 }

@@ -1,5 +1,6 @@
 //! CDS: the clusters that give a failed read its second attempt.
 
+use crate::proto;
 use envoy_types::pb::envoy::config::cluster::v3::circuit_breakers::Thresholds;
 use envoy_types::pb::envoy::config::cluster::v3::cluster::{
     ClusterDiscoveryType, CustomClusterType, LbPolicy,
@@ -37,54 +38,46 @@ pub(super) fn composites_with(
 fn composite((name, members): (String, Vec<String>)) -> Cluster {
     let clusters = members
         .into_iter()
-        .map(|name| ClusterEntry { name })
+        .map(|name| proto!(ClusterEntry { name }))
         .collect();
-    let kind = CustomClusterType {
+    let kind = proto!(CustomClusterType {
         name: "envoy.clusters.composite".to_owned(),
-        typed_config: Some(pack_any(ClusterConfig { clusters })),
-    };
-    let thresholds = [Default::default(), STREAMS].map(|priority| Thresholds {
-        priority: priority.into(),
-        max_retries: number(RescuePair::CONCURRENT),
-        ..Thresholds::default()
+        typed_config: Some(pack_any(proto!(ClusterConfig { clusters }))),
     });
-    Cluster {
+    let thresholds = [Default::default(), STREAMS].map(|priority| {
+        proto!(Thresholds {
+            priority: priority.into(),
+            max_retries: number(RescuePair::CONCURRENT),
+        })
+    });
+    proto!(Cluster {
         name,
         cluster_discovery_type: Some(ClusterDiscoveryType::ClusterType(kind)),
         lb_policy: LbPolicy::ClusterProvided.into(),
-        circuit_breakers: Some(CircuitBreakers {
+        circuit_breakers: Some(proto!(CircuitBreakers {
             thresholds: thresholds.into(),
-            ..CircuitBreakers::default()
-        }),
-        ..Cluster::default()
-    }
+        })),
+    })
 }
 
 fn dead_end() -> Cluster {
-    let pipe = address::Address::Pipe(Pipe {
+    let pipe = address::Address::Pipe(proto!(Pipe {
         path: RescuePair::DEAD_END_PATH.to_owned(),
         mode: 0,
-    });
-    let host = Endpoint {
-        address: Some(Address {
+    }));
+    let host = proto!(Endpoint {
+        address: Some(proto!(Address {
             address: Some(pipe),
-        }),
-        ..Endpoint::default()
-    };
-    let lb_endpoints = vec![LbEndpoint {
+        })),
+    });
+    let lb_endpoints = vec![proto!(LbEndpoint {
         host_identifier: Some(HostIdentifier::Endpoint(host)),
-        ..LbEndpoint::default()
-    }];
-    Cluster {
+    })];
+    proto!(Cluster {
         name: RescuePair::DEAD_END.to_owned(),
-        load_assignment: Some(ClusterLoadAssignment {
+        load_assignment: Some(proto!(ClusterLoadAssignment {
             cluster_name: RescuePair::DEAD_END.to_owned(),
-            endpoints: vec![LocalityLbEndpoints {
-                lb_endpoints,
-                ..LocalityLbEndpoints::default()
-            }],
-            ..ClusterLoadAssignment::default()
-        }),
-        ..Cluster::default()
-    }
+            endpoints: vec![proto!(LocalityLbEndpoints { lb_endpoints })],
+        })),
+    })
 }

@@ -4,6 +4,7 @@
 
 mod streams;
 
+use crate::proto;
 use envoy_types::pb::envoy::config::core::v3::header_value_option::HeaderAppendAction;
 use envoy_types::pb::envoy::config::core::v3::{HeaderValue, HeaderValueOption};
 use envoy_types::pb::envoy::config::route::v3::header_matcher::HeaderMatchSpecifier;
@@ -57,10 +58,10 @@ pub(super) fn message(listener: &Listener, services: &Services<'_>) -> RouteConf
         let own = timeouts.find(|it| critical.decision.starts_with(&it.decision));
         let headers = vec![begins(DECISION, &critical.decision), no_preflight()];
         let timeout = own.map_or(listener.timeout, |it| it.limit);
-        Route {
+        proto!(Route {
             stat_prefix: critical.name.clone(),
             ..decided(&critical.name, headers, timeout)
-        }
+        })
     });
     let timed = services.timeouts.iter().map(|it| {
         let headers = vec![begins(DECISION, &it.decision), present(CLUSTER_HEADER)];
@@ -79,19 +80,17 @@ pub(super) fn message(listener: &Listener, services: &Services<'_>) -> RouteConf
     let twins = twin_routes(listener, services);
     let upgrades = twins.iter().chain(&routes).map(streams::for_upgrades);
     let requests = routes.iter().flat_map(streams::for_requests);
-    RouteConfiguration {
+    proto!(RouteConfiguration {
         name: listener.name.clone(),
-        virtual_hosts: vec![VirtualHost {
+        virtual_hosts: vec![proto!(VirtualHost {
             name: "all".to_owned(),
             domains: vec!["*".to_owned()],
             routes: requests.chain(upgrades).collect(),
             virtual_clusters: services.cohorts.iter().map(virtual_cluster).collect(),
-            ..VirtualHost::default()
-        }],
+        })],
         request_headers_to_add: client_headers(&listener.peers),
         response_headers_to_add: response_headers(),
-        ..RouteConfiguration::default()
-    }
+    })
 }
 
 /// The routes to the HTTP/1.1 twins of HTTP/2 clusters.
@@ -117,47 +116,42 @@ fn route(
     to: ClusterSpecifier,
     timeout: Option<Millis>,
 ) -> Route {
-    Route {
+    proto!(Route {
         name: name.to_owned(),
-        r#match: Some(RouteMatch {
+        r#match: Some(proto!(RouteMatch {
             path_specifier: Some(PathSpecifier::Prefix("/".to_owned())),
             headers,
-            ..RouteMatch::default()
-        }),
-        action: Some(Action::Route(RouteAction {
+        })),
+        action: Some(Action::Route(proto!(RouteAction {
             cluster_specifier: Some(to),
             // Zero disables the timeout. Without this field Envoy would use 15 s.
             timeout: Some(duration(timeout.unwrap_or(Millis::ZERO))),
             // In the listener, adding this would have drained its connections. The timeout does not apply to an upgrade.
-            upgrade_configs: vec![UpgradeConfig {
+            upgrade_configs: vec![proto!(UpgradeConfig {
                 upgrade_type: "websocket".to_owned(),
-                ..UpgradeConfig::default()
-            }],
-            ..RouteAction::default()
-        })),
-        ..Route::default()
-    }
+            })],
+        }))),
+    })
 }
 
 /// Has Envoy copy the requests for which the filter says so. It keeps the headers and bodies of all requests for that, and so
 /// only while a policy needs it.
 fn copy_to_shadow(route: &mut Route) {
     if let Some(Action::Route(action)) = &mut route.action {
-        action.request_mirror_policies = vec![RequestMirrorPolicy {
+        action.request_mirror_policies = vec![proto!(RequestMirrorPolicy {
             cluster_header: "x-ombre-shadow".to_owned(),
             disable_shadow_host_suffix_append: true,
-            ..RequestMirrorPolicy::default()
-        }];
+        })];
     }
 }
 
 /// A browser's preflight has the route of the request that follows, but never its user: it would make the stable version look
 /// better than it is.
 fn no_preflight() -> HeaderMatcher {
-    HeaderMatcher {
+    proto!(HeaderMatcher {
         invert_match: true,
         ..equals(":method", "OPTIONS")
-    }
+    })
 }
 
 fn present(name: &str) -> HeaderMatcher {
@@ -178,11 +172,10 @@ fn begins(name: &str, text: &str) -> HeaderMatcher {
 }
 
 fn header(name: &str, test: HeaderMatchSpecifier) -> HeaderMatcher {
-    HeaderMatcher {
+    proto!(HeaderMatcher {
         name: name.to_owned(),
         header_match_specifier: Some(test),
-        ..HeaderMatcher::default()
-    }
+    })
 }
 
 /// Behind proxies, Envoy does not name the client by itself. A single address leaves the application nothing to choose from
@@ -198,22 +191,20 @@ fn client_headers(peers: &Peers) -> Vec<HeaderValueOption> {
 }
 
 fn set(key: &str, value: &str) -> HeaderValueOption {
-    HeaderValueOption {
+    proto!(HeaderValueOption {
         append_action: HeaderAppendAction::OverwriteIfExistsOrAdd.into(),
         ..add(key, value)
-    }
+    })
 }
 
 fn add(key: &str, value: &str) -> HeaderValueOption {
-    HeaderValueOption {
-        header: Some(HeaderValue {
+    proto!(HeaderValueOption {
+        header: Some(proto!(HeaderValue {
             key: key.to_owned(),
             value: value.to_owned(),
-            ..HeaderValue::default()
-        }),
+        })),
         append_action: HeaderAppendAction::AppendIfExistsOrAdd.into(),
-        ..HeaderValueOption::default()
-    }
+    })
 }
 
 /// The decision, for debugging, and the cookie of a user who has just got an identity. Envoy adds no empty
@@ -230,8 +221,8 @@ fn response_headers() -> Vec<HeaderValueOption> {
 
 /// Requests, errors and latency of a cohort, counted by Envoy itself.
 fn virtual_cluster(cohort: &CohortLabel) -> VirtualCluster {
-    VirtualCluster {
+    proto!(VirtualCluster {
         name: cohort.name.clone(),
         headers: vec![equals("x-ombre-group", &cohort.header)],
-    }
+    })
 }

@@ -1,5 +1,6 @@
 //! The two variants of the protocol, and their translation to common messages.
 
+use crate::proto;
 use envoy_types::pb::envoy::config::core::v3 as core;
 use envoy_types::pb::envoy::service::discovery::v3 as pb;
 use envoy_types::pb::google::rpc;
@@ -81,13 +82,12 @@ impl Encoding for Sotw {
     fn encode(response: Response, suffix: &str) -> Self::Outgoing {
         let kind = response.kind;
         let resources = response.resources.iter();
-        pb::DiscoveryResponse {
+        proto!(pb::DiscoveryResponse {
             version_info: response.version.to_string() + suffix,
             resources: resources.map(|resource| resource.to_any(kind)).collect(),
             type_url: kind.url().to_owned(),
             nonce: response.nonce,
-            ..pb::DiscoveryResponse::default()
-        }
+        })
     }
 }
 
@@ -127,20 +127,20 @@ impl Encoding for Delta {
 
     fn encode(response: Response, suffix: &str) -> Self::Outgoing {
         let kind = response.kind;
-        let resource = |resource: &std::sync::Arc<Resource>| pb::Resource {
-            name: resource.name().to_owned(),
-            version: resource.version().to_string() + suffix,
-            resource: Some(resource.to_any(kind)),
-            ..pb::Resource::default()
+        let resource = |resource: &std::sync::Arc<Resource>| {
+            proto!(pb::Resource {
+                name: resource.name().to_owned(),
+                version: resource.version().to_string() + suffix,
+                resource: Some(resource.to_any(kind)),
+            })
         };
-        pb::DeltaDiscoveryResponse {
+        proto!(pb::DeltaDiscoveryResponse {
             system_version_info: response.version.to_string(),
             resources: response.resources.iter().map(resource).collect(),
             type_url: kind.url().to_owned(),
             removed_resources: response.removed,
             nonce: response.nonce,
-            ..pb::DeltaDiscoveryResponse::default()
-        }
+        })
     }
 }
 

@@ -1,6 +1,7 @@
 //! The copies of a route for each kind of request. Nothing in a request need say that its response is a stream, so every
 //! timeout ends when the response begins.
 
+use crate::proto;
 use std::cmp::max_by_key;
 
 use envoy_types::pb::envoy::config::common::mutation_rules::v3::{HeaderMutation, header_mutation};
@@ -25,10 +26,9 @@ pub(super) fn for_requests(route: &Route) -> [Route; 3] {
     let matching =
         |name, pattern| header(name, HeaderMatchSpecifier::StringMatch(matcher(pattern)));
     let events = MatchPattern::Contains("text/event-stream".to_owned());
-    let calls = MatchPattern::SafeRegex(RegexMatcher {
+    let calls = MatchPattern::SafeRegex(proto!(RegexMatcher {
         regex: r"application/(grpc|connect\+).*".to_owned(),
-        ..RegexMatcher::default()
-    });
+    }));
     let plain = || absent("upgrade");
     [
         copy(route, [matching("accept", events), plain()], as_stream),
@@ -50,10 +50,9 @@ fn copy(
     let mut copy = route.clone();
     if let (Some(matches), Some(Action::Route(action))) = (&mut copy.r#match, &mut copy.action) {
         matches.headers.extend(kind);
-        action.retry_policy = Some(RetryPolicy {
+        action.retry_policy = Some(proto!(RetryPolicy {
             per_try_timeout: action.timeout.replace(duration(Millis::ZERO)),
-            ..RetryPolicy::default()
-        });
+        }));
         adapt(action);
     }
     copy
@@ -70,9 +69,9 @@ fn as_call(action: &mut RouteAction) {
     let timeout = SHADOW_TIMEOUT.get().to_string();
     let timeout = set("x-envoy-upstream-rq-timeout-ms", &timeout);
     for mirror in &mut action.request_mirror_policies {
-        mirror.request_headers_mutations = vec![HeaderMutation {
+        mirror.request_headers_mutations = vec![proto!(HeaderMutation {
             action: Some(header_mutation::Action::Append(timeout.clone())),
-        }];
+        })];
     }
 }
 
