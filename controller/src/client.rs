@@ -10,8 +10,11 @@ use std::time::Duration;
 
 use anyhow::{Context, anyhow, bail};
 use ombre_api::builds::BuildsStatus;
+use ombre_api::envoys::EnvoyList;
 use ombre_api::error::{ErrorBody, ErrorCode};
-use ombre_api::views::{Envoys, Release, Services, Status, Whole};
+use ombre_api::services::{ReleaseList, ServiceDetail};
+use ombre_api::status::Status;
+use ombre_api::whole::Whole;
 use ombre_language::policy::is_name;
 use ombre_language::problem::Problem;
 use ombre_release::evidence::EndpointTable;
@@ -109,17 +112,17 @@ impl ControllerClient {
     }
 
     /// `GET /v1/services`.
-    pub(crate) fn services(&self) -> anyhow::Result<Whole<Services>> {
+    pub(crate) fn services(&self) -> anyhow::Result<Whole<ReleaseList>> {
         typed(self.get("/v1/services"))
     }
 
     /// `GET /v1/envoys`.
-    pub(crate) fn envoys(&self) -> anyhow::Result<Whole<Envoys>> {
+    pub(crate) fn envoys(&self) -> anyhow::Result<Whole<EnvoyList>> {
         typed(self.get("/v1/envoys"))
     }
 
     /// `GET /v1/services/{service}`.
-    pub(crate) fn release(&self, service: &str) -> anyhow::Result<Whole<Release>> {
+    pub(crate) fn release(&self, service: &str) -> anyhow::Result<Whole<ServiceDetail>> {
         typed(self.get(&service_path(service, "")?))
     }
 

@@ -1,6 +1,5 @@
 //! An xDS client that subscribes like an Envoy, but does not answer any response until [`Silent::speak`].
 
-use ombre_xds::proto;
 use std::path::Path;
 use std::time::Duration;
 
@@ -9,6 +8,7 @@ use envoy_types::pb::envoy::config::core::v3::Node;
 use envoy_types::pb::envoy::service::discovery::v3::aggregated_discovery_service_client::AggregatedDiscoveryServiceClient as Ads;
 use envoy_types::pb::envoy::service::discovery::v3::{DiscoveryRequest, DiscoveryResponse};
 use futures_util::stream::unfold;
+use ombre_xds::proto;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 use tokio::time::timeout;

@@ -24,6 +24,7 @@ use ombre_plan::headers::HeaderMap;
 use ombre_plan::verdict::{HeaderEdit, Verdict};
 use ombre_tests::ports::Port;
 use ombre_tests::process::{Group, Process};
+use ombre_xds::proto;
 use tokio::runtime;
 use tonic::{Request, Response, Status, Streaming};
 
@@ -109,25 +110,23 @@ impl Processor {
             }
         }
         let response = Some(response);
-        let response = processing_response::Response::RequestHeaders(HeadersResponse { response });
-        Ok(ProcessingResponse {
+        let response =
+            processing_response::Response::RequestHeaders(proto!(HeadersResponse { response }));
+        Ok(proto!(ProcessingResponse {
             response: Some(response),
-            ..ProcessingResponse::default()
-        })
+        }))
     }
 }
 
 fn perform(edit: HeaderEdit<'_>, mutation: &mut HeaderMutation) {
     match edit {
-        HeaderEdit::Set(name, value) => mutation.set_headers.push(HeaderValueOption {
-            header: Some(HeaderValue {
+        HeaderEdit::Set(name, value) => mutation.set_headers.push(proto!(HeaderValueOption {
+            header: Some(proto!(HeaderValue {
                 key: name.to_owned(),
                 raw_value: value.to_vec(),
-                ..HeaderValue::default()
-            }),
+            })),
             append_action: HeaderAppendAction::OverwriteIfExistsOrAdd.into(),
-            ..HeaderValueOption::default()
-        }),
+        })),
         HeaderEdit::Remove(name) => mutation.remove_headers.push(name.to_owned()),
     }
 }

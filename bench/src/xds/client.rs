@@ -12,6 +12,7 @@ use envoy_types::pb::envoy::service::discovery::v3::{
 };
 use futures_util::stream::unfold;
 use ombre_tests::envoy::{CANARY, STABLE};
+use ombre_xds::proto;
 use ombre_xds::snapshot::Type;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tonic::Streaming;
@@ -44,10 +45,9 @@ pub(super) async fn run(
             Some((receiver.recv().await?, receiver))
         },
     );
-    let mut node = Some(Node {
+    let mut node = Some(proto!(Node {
         id: format!("client-{number}"),
-        ..Node::default()
-    });
+    }));
     for kind in Type::ALL {
         let names: &[&str] = match kind {
             Type::Cluster | Type::Listener => &["*"],
@@ -55,12 +55,11 @@ pub(super) async fn run(
             Type::Extension => &["ombre"],
             Type::Route => &[LISTENER],
         };
-        sender.send(DeltaDiscoveryRequest {
+        sender.send(proto!(DeltaDiscoveryRequest {
             node: node.take(),
             type_url: kind.url().to_owned(),
             resource_names_subscribe: names.iter().map(|name| (*name).to_owned()).collect(),
-            ..DeltaDiscoveryRequest::default()
-        })?;
+        }))?;
     }
     let mut ads = Ads::new(channel).max_decoding_message_size(LARGEST_MESSAGE);
     let responses = ads.delta_aggregated_resources(requests).await?;
@@ -69,11 +68,10 @@ pub(super) async fn run(
     while let Some(response) = responses.message().await? {
         let when = Instant::now();
         let kind = Type::from_url(&response.type_url).context("an unknown type")?;
-        sender.send(DeltaDiscoveryRequest {
+        sender.send(proto!(DeltaDiscoveryRequest {
             type_url: response.type_url,
             response_nonce: response.nonce,
-            ..DeltaDiscoveryRequest::default()
-        })?;
+        }))?;
         let first = kinds.insert(kind);
         if received.send(Received { kind, first, when }).is_err() {
             break;

@@ -28,33 +28,30 @@ use std::time::{Duration, Instant};
 
 use axum::http::HeaderMap;
 use ombre_access::ServicePatterns;
+use ombre_api::envoys::{EntryReport, Readable, ReportedEnvoy};
+pub use ombre_api::envoys::{EnvoyId, Presence, Revisions};
 use ombre_api::timestamp;
-pub use ombre_api::views::Presence;
+use ombre_api::xds::XdsStatus;
 use ombre_listen::Hangup;
 use ombre_plan::document::{Kind, Revision};
 use ombre_plan::filter_kind::FilterKind;
 use ombre_store::EnvoyName;
 use ombre_xds::registry::Registry;
 use parking_lot::Mutex;
-use serde::{Deserialize, Serialize};
 use tracing::warn;
-use utoipa::ToSchema;
 
-use crate::policies::published::{PublishedDocuments, Readable};
+use crate::policies::published::PublishedDocuments;
 #[cfg(any(test, feature = "testing"))]
 pub use counts::Behind;
 pub use counts::{AppliedDecisions, EnvoyCounts};
 use elsewhere::Elsewhere;
-pub(crate) use entry::EntryReport;
 pub use entry::FilterCheck;
-pub use envoy_id::EnvoyId;
+pub use envoy_id::identify;
 use envoy_id::{LONGEST_NAME, text};
 pub use filter_release::{FilterRelease, OLDEST_FILTER};
 use long_poll::Poll;
 pub use pending_poll::PendingPoll;
 pub use stat_name::stat_name;
-pub use xds_status::RefusedVersion;
-pub(crate) use xds_status::XdsStatus;
 use xds_status::merged;
 
 /// The table's limit, above the 10,000 Envoys that one controller is meant for. No freeze waits for an Envoy
@@ -77,90 +74,69 @@ pub struct Envoys {
     nameless: AtomicBool,
 }
 
-/// One Envoy.
-#[derive(Clone, Debug, Serialize, ToSchema)]
+/// One Envoy. [`ReportedEnvoy`] describes the public fields.
+#[derive(Clone, Debug)]
 pub struct Envoy {
-    /// Its identity.
-    #[serde(flatten)]
     pub id: EnvoyId,
-    /// Whether freezes and quorums wait for it.
     pub presence: Presence,
-    /// Whether it runs newer decisions than this controller has published, and so ignores what it publishes.
     pub ahead: bool,
-    /// What its filter can read. One of another release gets no policy: it needs the `ombre.wasm` of this one.
     pub reads: Readable,
-    /// Its filter: `wasm` or `module`. `null` until it has connected.
-    #[schema(value_type = Option<String>)]
     pub filter: Option<FilterKind>,
-    /// The release of its filter, such as `0.8.0`, or `earlier` for one before 0.7.0. `null` over xDS.
-    #[schema(value_type = Option<String>)]
     pub release: Option<FilterRelease>,
-    /// The number of its workers that have a plan.
     pub workers: Option<u32>,
-    /// The documents that its filter has received.
     pub received: Revisions,
-    /// The documents that all of its workers run.
     pub applied: Revisions,
-    /// Since when they run this policy.
-    #[serde(serialize_with = "timestamp::serialize")]
-    #[schema(value_type = String)]
     pub applied_since: Instant,
-    /// The switches that are compiled in or set in its environment.
     pub switches: Option<String>,
-    /// The number of documents that it rejected.
     pub rejected: Option<u64>,
-    /// What a filter entry says of itself.
-    #[serde(flatten)]
     pub entry: EntryReport,
-    /// When its process connected first.
-    #[serde(serialize_with = "timestamp::serialize")]
-    #[schema(value_type = String)]
     pub first_seen: Instant,
-    /// Now, while it has a poll or a stream; else when it had one last.
-    #[serde(serialize_with = "timestamp::serialize")]
-    #[schema(value_type = String)]
     pub last_seen: Instant,
-    /// Whether it closed its connections and has not come back.
     pub left: bool,
-    /// Whether an Envoy with the same `node.id` has taken its place, as after a restart.
     pub replaced: bool,
     /// The instance of the process that it has hot-restarted.
     predecessor: Option<String>,
-    /// Its xDS streams, if it is served over xDS.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub xds: Option<XdsStatus>,
     /// The format that its filter says in polls.
-    #[serde(skip)]
     format: Option<u8>,
     /// The number of the newest poll that it has sent.
-    #[serde(skip)]
     sequence: Option<u64>,
     /// The services that its principal may have, unless it may have all.
-    #[serde(skip)]
     scope: Option<ServicePatterns>,
     /// The number of its pending polls.
-    #[serde(skip)]
     waiting: usize,
     /// The connection of its last poll, if it is known how that ends.
-    #[serde(skip)]
     hangup: Option<Hangup>,
     /// Whether it has confirmed a document.
-    #[serde(skip)]
     confirmed: bool,
     /// Whether it served an earlier run of the controller, and this one has not seen it.
-    #[serde(skip)]
     is_missing: bool,
 }
 
-/// The revision of each document, if known.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-pub struct Revisions {
-    /// The policy's revision.
-    #[schema(value_type = Option<u64>)]
-    pub policy: Option<Revision>,
-    /// The decisions' revision.
-    #[schema(value_type = Option<u64>)]
-    pub decisions: Option<Revision>,
+impl From<Envoy> for ReportedEnvoy {
+    fn from(envoy: Envoy) -> Self {
+        Self {
+            id: envoy.id,
+            presence: envoy.presence,
+            ahead: envoy.ahead,
+            reads: envoy.reads,
+            filter: envoy.filter,
+            release: envoy.release.map(String::from),
+            workers: envoy.workers,
+            received: envoy.received,
+            applied: envoy.applied,
+            applied_since: timestamp::text_of(envoy.applied_since),
+            switches: envoy.switches,
+            rejected: envoy.rejected,
+            entry: envoy.entry,
+            first_seen: timestamp::text_of(envoy.first_seen),
+            last_seen: timestamp::text_of(envoy.last_seen),
+            left: envoy.left,
+            replaced: envoy.replaced,
+            predecessor: envoy.predecessor,
+            xds: envoy.xds,
+        }
+    }
 }
 
 impl Envoys {
@@ -184,7 +160,7 @@ impl Envoys {
             decisions: None,
             is_applying: false,
         };
-        let Some(id) = EnvoyId::of(headers) else {
+        let Some(id) = identify(headers) else {
             // `ombre assign` fetches the policy too, and names no format.
             if format.is_some() && !self.nameless.swap(true, Ordering::Relaxed) {
                 warn!(
@@ -301,7 +277,7 @@ impl Envoy {
         Self::new(EnvoyId::named(name), Instant::now())
     }
 
-    fn new(id: EnvoyId, now: Instant) -> Self {
+    pub(crate) fn new(id: EnvoyId, now: Instant) -> Self {
         Self {
             id,
             presence: Presence::Serving,

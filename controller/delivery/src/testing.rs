@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
+use ombre_api::envoys::{EnvoyId, EnvoyView, Presence, ReportedEnvoy};
 use ombre_language::decisions::CandidateDecision;
 use ombre_language::load::load_text;
 use ombre_language::policy::SlotTables;
@@ -20,6 +21,7 @@ use ombre_runtime::metrics::Metrics;
 use ombre_runtime::store::access::StoreAccess;
 use ombre_store::{PolicyFile, Stored};
 
+use crate::envoys::Envoy;
 use crate::policies::compiled::Compiled;
 use crate::policies::hosts::{HostGauges, KnownHosts};
 use crate::policies::publish::{PublishOutcome, Publisher};
@@ -174,5 +176,20 @@ pub fn reporting(envoys: &[&str]) -> KnownHosts {
     KnownHosts {
         envoys: (0..).zip(envoys).collect(),
         ..KnownHosts::default()
+    }
+}
+
+/// An Envoy that has run the newest decisions since 2026 began.
+pub fn envoy_view(name: &str, presence: Presence) -> EnvoyView {
+    let envoy = Envoy::new(EnvoyId::named(name), std::time::Instant::now());
+    EnvoyView {
+        envoy: ReportedEnvoy {
+            presence,
+            last_seen: "2026-01-01T00:00:00.000Z".to_owned(),
+            ..envoy.into()
+        },
+        runs: "what was decided last".to_owned(),
+        behind_since: None,
+        has_statistics: true,
     }
 }

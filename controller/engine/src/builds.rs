@@ -1,6 +1,7 @@
-//! Carries out commands for the slots of a service. It runs in the release loop, so no release
-//! moves between a check and the change.
+//! Carries out commands for the slots of a service. [`Jobs`] decides, and the engine stores and publishes the result. Both
+//! run in the release loop, so no release moves between a check and the change.
 
+mod change;
 mod checks;
 mod interruption;
 mod jobs;
@@ -11,18 +12,18 @@ mod roll;
 mod runners;
 mod stable;
 mod takeover;
+mod view;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use ombre_delivery::policies::compiled::Compiled;
 use ombre_experiments::commands::announce;
-use ombre_language::experiments::ExperimentSpec;
-use ombre_language::policy::TestedBuild;
 use ombre_plan::smoke::SmokeToken;
 use ombre_release::builds::{BuildCommand, BuildRefusal, Slots, Usage};
 use ombre_release::duration::{Millis, Moment};
 use ombre_release::jobs::{Event, Offer};
+use ombre_release::machine::Release;
 use ombre_status::builds::{self as sentences, Commanded};
 use ombre_status::jobs::hold;
 use ombre_status::roll::commanded as roll_entry;
@@ -33,12 +34,10 @@ use super::{CommandError, Engine, ForeignPeer, Handle, Message};
 pub use checks::behind;
 pub use jobs::AuthorizedCancel;
 pub use request::{AuthorizedRequest, BuildError, Intent, Interruption, JobOptions, Wait};
-pub(super) use runners::Jobs;
+pub(super) use runners::Runners;
 pub(super) use stable::StableSlot;
 pub use stable::moved_with;
-
-/// Running Envoys find a controller within this time of its start.
-const CONNECTING: Millis = Millis::from_secs(3);
+use view::Jobs;
 
 /// The next slots of a service, and the history entry for them.
 type Change = (Slots, Option<NewEntry>);
@@ -59,14 +58,16 @@ impl Engine {
         signed: &AuthorizedRequest,
     ) -> Result<Option<String>, BuildError> {
         let (service, applicant) = (&signed.service, signed.applicant());
-        self.jobs.heartbeats.hear(service, applicant.id, self.now());
+        self.runners
+            .heartbeats
+            .hear(service, applicant.id, self.now());
         if signed.intent == Intent::Heartbeat {
             self.report(signed, Event::Heard(applicant.id)).await?;
             self.report(signed, Event::Follow(applicant)).await?;
             return Ok(None);
         }
         if let (Intent::Plain, Some(build)) = (&signed.intent, applicant.build) {
-            self.jobs.heartbeats.hear(service, build, self.now());
+            self.runners.heartbeats.hear(service, build, self.now());
         }
         let answer = self.apply_build(signed).await;
         self.note_attempt(signed, &answer).await?;
@@ -81,8 +82,8 @@ impl Engine {
         self.reconcile().await;
         self.replicate().await;
         self.finish_builds(Millis::ZERO).await;
-        let (_, slots) = self.slots(service)?;
-        if self.is_starting() || self.publisher.knows_less() {
+        let (_, slots) = self.jobs().slots(service)?;
+        if self.jobs().is_starting() || self.publisher.knows_less() {
             return Err(BuildError::Starting);
         }
         if slots.is_recovered() && !matches!(signed.intent, Intent::Stable { .. }) {
@@ -104,8 +105,8 @@ impl Engine {
                 let token = SmokeToken::new(*hash, expires.unix_millis());
                 self.report(signed, Event::Test(id, token)).await?;
                 let newest = self.publisher.status().active.map(|it| it.revision);
-                let revision = self.jobs.revision_with_token(service, *hash, newest);
-                self.check_token_is_known(revision)?;
+                let revision = self.runners.revision_with_token(service, *hash, newest);
+                self.jobs().check_token_is_known(revision)?;
             }
             _ => return self.command_slots(signed).await,
         }
@@ -118,7 +119,7 @@ impl Engine {
         signed: &AuthorizedRequest,
         answer: &Result<Option<String>, BuildError>,
     ) -> Result<(), BuildError> {
-        let (_, mut slots) = self.slots(&signed.service)?;
+        let (_, mut slots) = self.jobs().slots(&signed.service)?;
         let is_attempt = match &signed.request.command {
             BuildCommand::Undo => false,
             _ if signed.intent == Intent::StopLease => false,
@@ -139,7 +140,7 @@ impl Engine {
         build: &str,
     ) -> Result<(), BuildError> {
         let (service, id) = (&signed.service, &signed.request.owner);
-        let (_, slots) = self.slots(service)?;
+        let (_, slots) = self.jobs().slots(service)?;
         let Some(deployed) = slots.with_previous(build, self.now()) else {
             return Ok(());
         };
@@ -163,8 +164,8 @@ impl Engine {
         now: Moment,
     ) -> Result<Option<Slots>, BuildError> {
         let service = &signed.service;
-        let (_, slots) = self.slots(service)?;
-        let change = self.change(signed, now);
+        let (_, slots) = self.jobs().slots(service)?;
+        let change = self.jobs().change(signed, now);
         let mut step = self.step_jobs(service, &slots, signed.event(&change));
         let Some(halt) = step.halt().cloned() else {
             return match change {
@@ -203,7 +204,7 @@ impl Engine {
             reason,
             ..
         } = signed;
-        let (_, slots) = self.slots(service)?;
+        let (_, slots) = self.jobs().slots(service)?;
         let stable = slots.stable.build.as_deref();
         if let Some(refusal) = slots.job_table().refusal(&signed.applicant(), stable) {
             return Err(refusal.into());
@@ -216,17 +217,17 @@ impl Engine {
         if let Intent::UndoTo(build) = intent {
             self.restore_previous(signed, build).await?;
         }
-        let (now, (compiled, _)) = (self.now(), self.slots(service)?);
+        let (now, (compiled, _)) = (self.now(), self.jobs().slots(service)?);
         let Some(after) = self.admit(signed, now).await? else {
             return Ok(None);
         };
         let reserved = after.reservation().map(|_| after.deployed().name.clone());
-        let verdict = self.final_verdict(service);
+        let verdict = self.jobs().final_verdict(service);
         let mut of_roll = roll_entry((&slots, &after), verdict, (actor, reason), now);
         let mut changed = vec![(service.clone(), after)];
         if signed.moves_group() {
             let peers = moved_with(&compiled, service);
-            self.check_later_builds(&compiled, service, &peers)?;
+            self.jobs().check_later_builds(&compiled, service, &peers)?;
             for peer in peers {
                 if !signed.scope.contain(peer) {
                     return Err(ForeignPeer(peer.to_owned()).into());
@@ -236,15 +237,17 @@ impl Engine {
                     intent: Intent::Plain,
                     ..signed.clone()
                 };
-                let after = self
-                    .change(&own, now)
-                    .map_err(|error| match (error, intent) {
-                        // The peer's pipeline may be about to deploy its previous build.
-                        (BuildError::Refused(BuildRefusal::NoPrevious(_)), Intent::UndoTo(_)) => {
-                            BuildError::PeerPending(peer.to_owned())
-                        }
-                        (error, _) => BuildError::PeerStays(peer.to_owned(), error.into()),
-                    })?;
+                let after =
+                    self.jobs()
+                        .change(&own, now)
+                        .map_err(|error| match (error, intent) {
+                            // The peer's pipeline may be about to deploy its previous build.
+                            (
+                                BuildError::Refused(BuildRefusal::NoPrevious(_)),
+                                Intent::UndoTo(_),
+                            ) => BuildError::PeerPending(peer.to_owned()),
+                            (error, _) => BuildError::PeerStays(peer.to_owned(), error.into()),
+                        })?;
                 changed.extend(after.map(|after| (own.service, after)));
             }
         }
@@ -269,110 +272,17 @@ impl Engine {
         Ok(reserved)
     }
 
+    pub fn release(&self, service: &str) -> Option<&Release> {
+        Some(&self.fleet.member(service)?.release)
+    }
+
     pub fn compiled(&self) -> Option<Arc<Compiled>> {
         Some(Arc::clone(&self.followed.as_ref()?.compiled))
     }
 
-    fn slots(&self, service: &str) -> Result<(Arc<Compiled>, Slots), BuildError> {
-        let compiled = self.compiled();
-        let slots = compiled
-            .as_ref()
-            .and_then(|it| it.policy.slots_of(service, &it.slots));
-        compiled
-            .zip(slots)
-            .ok_or_else(|| BuildError::NoSlots(service.to_owned()))
-    }
-
-    /// Whether Envoys have had no chance yet to say that the store is outdated.
-    fn is_starting(&self) -> bool {
-        self.now().since(self.started) < CONNECTING
-            && self.envoys.list().iter().all(|it| it.is_missing())
-    }
-
-    /// The slots of one service after a command. `None` if it changes nothing.
-    fn change(&self, signed: &AuthorizedRequest, now: Moment) -> Result<Option<Slots>, BuildError> {
-        let AuthorizedRequest {
-            service,
-            request,
-            intent,
-            ..
-        } = signed;
-        let (compiled, slots) = self.slots(service)?;
-        checks::check_stoppable(&compiled, signed)?;
-        let table = slots.job_table();
-        let is_release = matches!(request.command, BuildCommand::Release { .. });
-        // The slot still has what a job that has fallen silent deployed.
-        let lapsed = table.lapsed_holder(slots.changed_at());
-        let holder = table
-            .holder()
-            .or(lapsed.filter(|_| is_release && !request.force));
-        let rival = holder.filter(|job| job.id != request.owner);
-        // What another pipeline has left in the slot is no deployment of this one.
-        let before = rival.map_or_else(|| slots.clone(), |_| slots.freed(now));
-        let with_candidate = |after: Slots| {
-            let monitors = self.handle.monitors.read();
-            let stable = monitors.stable(service).and_then(|it| it.present(now));
-            let after = after
-                .dated(&before, stable)
-                .expecting(signed.expected.clone());
-            awaiting_admission(&compiled, service, after)
-        };
-        let after = match intent {
-            Intent::Stable { .. }
-                if !request.force && self.release(service).is_some_and(|it| !it.is_out()) =>
-            {
-                return Err(BuildError::Releasing);
-            }
-            Intent::Stable { slot, build } => {
-                let after = before.with_stable(slot, build.as_deref(), now);
-                let after = after.ok_or_else(|| BuildError::UnknownSlot(slot.clone()))?;
-                Some(with_candidate(after))
-            }
-            _ if slots.is_recovered() => {
-                let text = sentences::recovered(service, &slots);
-                return Err(BuildError::NeedsOperator(text));
-            }
-            _ if let Some(after) = self.roll(signed, (&compiled, &before), now)? => Some(after),
-            Intent::StopLease if self.is_canary_in_use(signed, &slots) => None,
-            _ if let Err(error) = self.check_roll_is_over(signed, &slots) => return Err(error),
-            Intent::UndoTo(build) if before.stable.build.as_ref() == Some(build) => None,
-            // A second undo repeats the first. Going forward again needs the build.
-            Intent::Plain if request.command == BuildCommand::Undo && before.has_undone_build() => {
-                None
-            }
-            Intent::UndoTo(build) if before.spare.build.as_ref() != Some(build) => {
-                return Err(BuildError::NotPrevious(build.clone()));
-            }
-            Intent::Plain | Intent::Lease | Intent::Attended => before
-                .clone()
-                .for_moving_tag(request, self.release(service))?
-                .after(request, self.release(service), now)?
-                .map(with_candidate),
-            _ => before
-                .after(request, self.release(service), now)?
-                .map(with_candidate),
-        };
-        // Users are home, but only the end of the rival's deployment shows which build they have.
-        let is_undecided = slots.is_home_early() && *intent == Intent::Lease;
-        if let Some(job) = rival.filter(|_| after.is_some() || is_undecided) {
-            return Err(BuildError::leased(service, &slots.deployed().name, job));
-        }
-        let Some(after) = after else { return Ok(None) };
-        let is_freed = is_release && after.serial().is_none();
-        if !is_freed && !matches!(intent, Intent::Stable { .. }) {
-            match self.check_build(&compiled, (&slots, &after), signed) {
-                // A client that has not asked to wait does not expect these waits.
-                Err(BuildError::Kept(..) | BuildError::Absent(..))
-                    if !signed.can_wait && !slots.has_watch() => {}
-                checked => checked?,
-            }
-        }
-        Ok(Some(after))
-    }
-
     /// Stores the slots of one service without a history entry, if they have changed.
     async fn store_slots(&mut self, service: &str, slots: Slots) -> Result<(), BuildError> {
-        let (compiled, stored) = self.slots(service)?;
+        let (compiled, stored) = self.jobs().slots(service)?;
         let change = (slots != stored).then(|| (service.to_owned(), (slots, None)));
         self.publish_builds(compiled, change.into_iter().collect())
             .await
@@ -420,20 +330,5 @@ impl Engine {
             self.cluster_accepted(&cluster).await;
         }
         Ok(())
-    }
-}
-
-/// Holds a candidate back from an experiment that would start or continue with it, until its release may have users.
-fn awaiting_admission(compiled: &Compiled, service: &str, slots: Slots) -> Slots {
-    let is_retry = |spec: &ExperimentSpec| {
-        spec.service == service
-            && matches!(&spec.tested, Some(TestedBuild::Ended { build, .. }) if *build == slots.spare.build)
-    };
-    let is_tested =
-        compiled.policy.awaits_build(service) || compiled.experiments.iter().any(is_retry);
-    if is_tested && slots.testable().is_some() {
-        slots.waiting()
-    } else {
-        slots
     }
 }

@@ -135,6 +135,14 @@ impl Gates {
         }
     }
 
+    /// Waits for the open questions, and lets the next tick ask again. No virtual time passes meanwhile.
+    #[cfg(any(test, feature = "testing"))]
+    pub(super) async fn await_answers(&mut self) {
+        for (_, task) in std::mem::take(&mut self.asked).into_values() {
+            drop(task.await);
+        }
+    }
+
     /// Asks each gate that was not asked a moment ago, and whose last answer is there.
     fn ask(&mut self, questions: Vec<Question>, outbox: &mpsc::Sender<Message>) {
         self.asked

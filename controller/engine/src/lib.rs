@@ -38,10 +38,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ombre_access::ServicePatterns;
+use ombre_api::sources::SourceStatus;
 use ombre_delivery::envoys::Envoys;
 use ombre_delivery::policies::publish::Publisher;
 use ombre_evidence::cluster_traffic::ClusterTraffic;
-use ombre_evidence::collector::{self, Collected, SourceStatus};
+use ombre_evidence::collector::{self, Collected};
 use ombre_evidence::guardrails::{GuardrailStore, Guardrails};
 use ombre_evidence::serving_clusters;
 use ombre_evidence::statistics::ClusterSamples;
@@ -73,7 +74,7 @@ pub use preview::trial_request;
 pub use release_metrics::{ALERTS, ReleaseMetrics};
 use runtime::Runtime;
 use sampler::Sampler;
-pub use snapshot::{BreakerView, HOLDS, ReleaseSnapshot, Running, ServiceView};
+pub use snapshot::{HOLDS, ReleaseSnapshot, ServiceView};
 
 /// The time between two checks whether every Envoy is prepared for a switch.
 const SWITCH_CHECK: Duration = Duration::from_millis(50);
@@ -140,7 +141,7 @@ pub struct Engine {
     runtimes: BTreeMap<String, Runtime>,
     stable_slots: BTreeMap<String, builds::StableSlot>,
     sync_logs: sync_logs::SyncLogs,
-    jobs: builds::Jobs,
+    runners: builds::Runners,
     started: Moment,
     clusters: ClusterSamples,
     traffic: ClusterTraffic,
@@ -221,7 +222,7 @@ impl Engine {
                     next = self.request_samples().unwrap_or(next);
                 }
             }
-            self.jobs.heartbeats.observe(self.now());
+            self.runners.heartbeats.observe(self.now());
             if !is_published {
                 self.publish_snapshot();
             }

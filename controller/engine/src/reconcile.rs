@@ -45,17 +45,10 @@ impl Engine {
         if is_known && followed.is_some_and(|followed| !followed.again) {
             return;
         }
-        let specs = active.compiled.policy.releases();
-        let hosts = self.publisher.hosts().of(&active.compiled.policy, &specs);
-        self.fleet.know_hosts(hosts);
-        let reconciled = self.fleet.reconcile(&specs, &self.circumstances(None));
-        self.fleet
-            .know_terms(|service| active.compiled.policy.terms_of(service));
-        self.fleet
-            .know_changes(|service| active.compiled.policy.changes_of(service));
-        let builds = &active.compiled.slots.builds;
-        self.fleet
-            .know_names(|service| Some(builds.get(service)?.names()));
+        let policy = &active.compiled.policy;
+        let mut desired = policy.desired(&active.compiled.slots);
+        desired.hosts = self.publisher.hosts().of(policy, &desired.specs);
+        let reconciled = self.fleet.reconcile(&desired, &self.circumstances(None));
         let now = self.now();
         self.handle.monitors.write().follow(&active.compiled, now);
         self.follow_stable_slots(&active.compiled);
@@ -84,7 +77,7 @@ impl Engine {
                 self.update_breaker(cluster, active.revision, change);
             }
         }
-        self.guardrails.follow(&specs);
+        self.guardrails.follow(&desired.specs);
         self.followed = Some(Followed {
             statistics: wanted_statistics(&active.compiled.policy),
             compiled: active.compiled,

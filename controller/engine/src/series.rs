@@ -80,7 +80,7 @@ impl SeriesRecorder {
             let Some(now) = rows.last().map(|row| row.at) else {
                 continue;
             };
-            let written = store.run(move |store| store.write(|it| it.save_series(&rows, now)));
+            let written = store.write_async(move |store| store.save_series(&rows, now));
             if let Err(error) = written.await {
                 warn!(%error, "cannot store a minute of chart data");
             }

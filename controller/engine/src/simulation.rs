@@ -7,14 +7,12 @@ mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use ombre_language::policy::Policy;
+use ombre_language::policy::{Policy, SlotTables};
 use ombre_plan::document::Revision;
-use ombre_plan::outcomes::ExpectedChange;
 use ombre_release::breaker::BreakerSet;
 use ombre_release::duration::Moment;
-use ombre_release::fleet::{Attempt, Circumstances, Fleet, Proposal, ReleaseSpec};
+use ombre_release::fleet::{Attempt, Circumstances, Desired, Fleet, Proposal};
 use ombre_release::machine::{Action, DecisionId, Event, Frozen, ReleaseDecision, Serial};
-use ombre_release::settings::Terms;
 
 use super::recording::{Input, Line, RecordedRelease};
 use super::serving_clusters;
@@ -22,9 +20,8 @@ pub(crate) use event::SimulatedEvent;
 
 /// The simulated releases of a policy.
 pub struct Simulation {
-    specs: BTreeMap<String, ReleaseSpec>,
-    terms: BTreeMap<String, Terms>,
-    declared: BTreeMap<String, Vec<ExpectedChange>>,
+    /// With the release that the next build of each idle service gets.
+    planned: Desired,
     /// The services with slots that have no release to simulate until their next build.
     idle: BTreeSet<String>,
     fleet: Fleet,
@@ -40,18 +37,12 @@ impl Simulation {
         for (cluster, change) in BreakerSet::changes(&BTreeMap::new(), &clusters) {
             fleet.breakers.update(cluster, Revision::new(1), change);
         }
-        let specs = policy.planned_releases();
-        let terms = specs
-            .keys()
-            .map(|name| (name.clone(), policy.terms_of(name)));
         Self {
-            terms: terms.collect(),
-            declared: specs
-                .keys()
-                .map(|name| (name.clone(), policy.changes_of(name).to_vec()))
-                .collect(),
+            planned: Desired {
+                specs: policy.planned_releases(),
+                ..policy.desired(&SlotTables::default())
+            },
             idle: BTreeSet::new(),
-            specs,
             fleet,
             has_begun: false,
             recorded_ends: BTreeSet::new(),
@@ -109,7 +100,8 @@ impl Simulation {
             } => {
                 self.assign(&service, attempt, serial);
                 let declared = declared.iter().filter_map(|it| it.parse().ok());
-                self.declared.insert(service.clone(), declared.collect());
+                let terms = self.planned.terms.entry(service.clone()).or_default();
+                terms.declared = declared.collect();
                 if is_special {
                     self.idle.insert(service);
                 }
@@ -154,7 +146,7 @@ impl Simulation {
     /// Which build is in which slot is not in the policy.
     fn assign(&mut self, service: &str, attempt: Attempt, serial: Serial) {
         self.idle.remove(service);
-        if let Some(spec) = self.specs.get_mut(service) {
+        if let Some(spec) = self.planned.specs.get_mut(service) {
             if spec.attempt.stable == attempt.candidate {
                 std::mem::swap(&mut spec.candidate_cluster, &mut spec.stable_cluster);
             }
@@ -163,13 +155,11 @@ impl Simulation {
     }
 
     fn reconcile(&mut self, now: Moment) {
-        let mut specs = self.specs.clone();
-        specs.retain(|service, _| !self.idle.contains(service));
-        let reconciled = self.fleet.reconcile(&specs, &circumstances(now));
-        self.fleet
-            .know_terms(|service| self.terms.get(service).copied().unwrap_or_default());
-        self.fleet
-            .know_changes(|service| self.declared.get(service).map_or(&[], Vec::as_slice));
+        let mut desired = self.planned.clone();
+        desired
+            .specs
+            .retain(|service, _| !self.idle.contains(service));
+        let reconciled = self.fleet.reconcile(&desired, &circumstances(now));
         for proposal in reconciled.proposals {
             // The recorded loop was running: nothing is restarted here.
             if proposal.event != Some(Event::Restarted) {

@@ -4,137 +4,73 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 
-pub use ombre_api::messages::Running;
-use ombre_api::schemas;
+use ombre_api::findings::{GuardrailView, HoldView, TriggerView};
+use ombre_api::messages::Running;
+use ombre_api::services::{BreakerView, ReleaseView};
+use ombre_api::sources::SourceKind;
+use ombre_api::sources::SourceStatus;
+use ombre_api::whole::Whole;
 use ombre_delivery::policies::automation::by_itself_now;
 use ombre_delivery::policies::compiled::Compiled;
-use ombre_evidence::collector::SourceStatus;
-use ombre_evidence::source::SourceKind;
 use ombre_plan::document::Revision;
 use ombre_plan::share::Share;
-use ombre_release::breaker::{Circuit, CircuitState};
+use ombre_release::breaker::Circuit;
 use ombre_release::duration::Moment;
 use ombre_release::fleet::{Attempt, Member};
 use ombre_release::judge::Judgement;
 use ombre_release::machine::{Alert, Outside, PendingEdit, Phase, PhaseName, Release, WriteOwner};
+use ombre_status as sentences;
 pub use ombre_status::next_step::HOLDS;
 use ombre_status::next_step::{held_by, next};
 use ombre_status::surroundings::Surroundings;
-use ombre_status::{self as sentences, GuardrailView, HoldView, TriggerView};
 use ombre_store::OverrideEntry;
-use serde::Serialize;
-use utoipa::ToSchema;
 
 use super::Engine;
 use super::release_metrics::ReleaseMetrics;
 use super::runtime::Runtime;
 
-/// All releases.
-#[derive(Clone, Debug, Default, Serialize, ToSchema)]
+/// All releases. [`ReleaseList`](ombre_api::services::ReleaseList) describes the fields.
+#[derive(Clone, Debug, Default)]
 pub struct ReleaseSnapshot {
-    /// Whether the loop has begun. Before that, a service without a release may have one.
     pub has_begun: bool,
-    /// The releases, by service.
     pub services: Vec<ServiceView>,
-    /// The breakers of all clusters.
     pub clusters: Vec<BreakerView>,
-    /// Where the counters come from.
     pub sources: Vec<SourceStatus>,
-    /// The Envoys that serve and whose counters are not read: while there are any, no release takes a step by itself.
     pub unseen: Vec<String>,
     /// The policy that the releases follow.
-    #[serde(skip)]
     pub policy: Weak<Compiled>,
 }
 
-/// One release.
-#[derive(Clone, Debug, Serialize, ToSchema)]
+/// One release. [`ReleaseView`] describes the fields.
+#[derive(Clone, Debug)]
 pub struct ServiceView {
-    /// The service.
     pub service: String,
-    /// The version that is being released.
     pub candidate: String,
-    /// Its build, if the policy names one.
     pub build_id: Option<String>,
-    /// The version that takes over when it fails.
     pub stable: String,
-    /// Where it stands.
-    #[schema(value_type = schemas::PhaseName)]
     pub phase: PhaseName,
-    /// The candidate's share of the traffic that asks for no version, in percent.
-    #[schema(value_type = f64)]
     pub share: Share,
-    /// Which version takes the writes of that share.
-    #[schema(value_type = schemas::WriteOwner)]
     pub writes: WriteOwner,
-    /// When its phase or share changed last, in Unix milliseconds.
-    #[schema(value_type = u64)]
     pub since: Moment,
-    /// What happened then, and why.
     pub why: String,
-    /// What a person should do. Empty while it goes on by itself.
     pub needs_person: Vec<String>,
-    /// How many of the Envoys that serve run its newest decision.
-    pub envoys: Running,
-    /// What holds it.
-    #[schema(value_type = Vec<String>)]
     pub held_by: Vec<&'static str>,
-    /// The same, with what each means and what ends it.
     pub holds: Vec<HoldView>,
-    /// What happens next, and what it waits for.
     pub next: String,
-    /// What ombre does with it without a person.
     pub by_itself: String,
-    /// Whether its policy has `degrade`, so that the candidate is judged.
     pub guarded: bool,
-    /// Its release group.
     pub group: Option<String>,
-    /// `open` while any Envoy skips the candidate, else `closed`. `null` without a local breaker.
-    #[schema(value_type = Option<String>)]
     pub local_breaker: Option<Circuit>,
-    /// An edit of the policy's weight that is not followed.
-    #[schema(value_type = Option<Object>)]
     pub pending_edit: Option<PendingEdit>,
-    /// The Envoys that have yet to confirm a freeze or its end, or a step of the ramp that waits for them.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    #[schema(required = false)]
     pub unconfirmed: Vec<String>,
-    /// The last judgement: windows, values of the triggers, assessment.
-    #[schema(value_type = Option<Object>)]
     pub judgement: Option<Judgement>,
-    /// How far each trigger is from a fail-back.
     pub triggers: Vec<TriggerView>,
-    /// What its guardrails measure.
     pub guardrails: Vec<GuardrailView>,
-    /// Everything that is stored of it.
-    #[schema(value_type = Object)]
     pub state: Release,
     /// What only the metrics show.
-    #[serde(skip)]
     pub metrics: ReleaseMetrics,
     /// The revision under which filters have its newest decision.
-    #[serde(skip)]
     pub published: Option<Revision>,
-}
-
-/// The breaker of one cluster.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
-pub struct BreakerView {
-    /// Name, failure rate in parts per million over the last 10 s, and whether it is half open.
-    #[serde(flatten)]
-    #[schema(value_type = schemas::CircuitState)]
-    pub breaker: CircuitState,
-    /// Whether traffic may be moved to the cluster.
-    #[schema(value_type = schemas::Circuit)]
-    pub state: Circuit,
-    /// The configuration that began it.
-    #[schema(value_type = u64)]
-    pub revision: Revision,
-    /// The requests of the last minute. `null` as long as they are not known for a minute.
-    pub requests: Option<u64>,
-    /// Since when there has been no request, in Unix milliseconds. `null` when that is not known.
-    #[schema(value_type = Option<u64>)]
-    pub idle_since: Option<Moment>,
 }
 
 impl ReleaseSnapshot {
@@ -164,6 +100,36 @@ impl ServiceView {
             build_id: self.build_id.clone(),
             stable: self.stable.clone(),
         }
+    }
+
+    /// The release as the API returns it.
+    pub fn into_api(self, envoys: Running) -> serde_json::Result<ReleaseView> {
+        Ok(ReleaseView {
+            service: self.service,
+            candidate: self.candidate,
+            build_id: self.build_id,
+            stable: self.stable,
+            phase: self.phase,
+            share: self.share,
+            writes: self.writes,
+            since: self.since,
+            why: self.why,
+            needs_person: self.needs_person,
+            envoys,
+            held_by: self.held_by.into_iter().map(str::to_owned).collect(),
+            holds: self.holds,
+            next: self.next,
+            by_itself: self.by_itself,
+            guarded: self.guarded,
+            group: self.group,
+            local_breaker: self.local_breaker,
+            pending_edit: self.pending_edit,
+            unconfirmed: self.unconfirmed,
+            judgement: self.judgement.as_ref().map(Whole::of).transpose()?,
+            triggers: self.triggers,
+            guardrails: self.guardrails,
+            state: Whole::of(&self.state)?,
+        })
     }
 }
 
@@ -261,7 +227,7 @@ impl Engine {
             circuits: self.fleet.circuits(member),
             unseen: &self.unseen,
             bypassed: &self.bypassed,
-            swap_obstacle: self.swap_obstacle(service),
+            swap_obstacle: self.jobs().swap_obstacle(service),
             harmful_group: self.handle.harmful_groups.read().get(service).cloned(),
             fault: self
                 .publisher
@@ -295,6 +261,7 @@ impl ServiceView {
         let release = &member.release;
         let held_by = held_by(member, around);
         let holds = sentences::holds(service, member, &held_by, around);
+        let shown = held_by.iter().filter(|hold| !hold.is_routine());
         let needs = holds.iter().filter(|hold| hold.needs_person);
         let needs = needs.map(|hold| hold.text.clone());
         let settings = &member.spec.settings;
@@ -325,8 +292,7 @@ impl ServiceView {
                 .chain(needs)
                 .chain(runtime.counters.blind_spot(member))
                 .collect(),
-            envoys: Running::default(),
-            held_by: holds.iter().map(|hold| hold.by).collect(),
+            held_by: shown.map(|hold| (*hold).into()).collect(),
             holds,
             next: next(member, &held_by, runtime.confirmed, around),
             by_itself: by_itself_now(member),

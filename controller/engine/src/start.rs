@@ -11,7 +11,7 @@ use ombre_store::StoreError;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
-use super::builds::Jobs;
+use super::builds::Runners;
 use super::gates::Gates;
 use super::lanes::Lanes;
 use super::sampler::Sampler;
@@ -62,7 +62,7 @@ impl Engine {
             started: parts.clock.now(),
             stable_slots: BTreeMap::new(),
             sync_logs,
-            jobs: Jobs::new(parts.clock.now()),
+            runners: Runners::new(parts.clock.now()),
             clock: parts.clock,
             fleet: Default::default(),
             runtimes: BTreeMap::new(),

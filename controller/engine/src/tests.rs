@@ -11,6 +11,7 @@ mod sync_log;
 use std::time::Instant;
 
 use ombre_delivery::envoys::EnvoyId;
+use ombre_delivery::envoys::identify;
 use ombre_delivery::testing::{self as policies, publish};
 use ombre_plan::document::{Kind, Revision};
 use ombre_plan::share::Share;
@@ -91,7 +92,7 @@ const SETTLE: Millis = Millis::from_secs(5);
 const LOG: &str = "{ sync_log: { apply_url: \"http://127.0.0.1:9/apply\" } }";
 
 fn id(name: &str) -> EnvoyId {
-    EnvoyId::of(&said(name, 0)).unwrap()
+    identify(&said(name, 0)).unwrap()
 }
 
 const ROLLBACK: Command = Command::Rollback { force: false };
@@ -299,7 +300,7 @@ async fn freeze_waits_for_each_envoy_of_one_name() {
                 Revision::new(applied),
                 Instant::now(),
             );
-            EnvoyId::of(&headers).unwrap()
+            identify(&headers).unwrap()
         };
         let first = polls("a", 0);
         fixture.command(ROLLBACK).await.unwrap();

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
+use ombre_api::sources::SourceKind;
 use ombre_delivery::envoys::Envoy;
 use ombre_evidence::collector::Collected;
 use ombre_evidence::outcomes::Reported;
 use ombre_evidence::samples::by_cluster;
-use ombre_evidence::source::SourceKind;
 use ombre_evidence::statistics::ScrapeRequest;
 use ombre_plan::document::Revision;
 use ombre_plan::outcomes::{SampledBody, Signal};

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use ombre_api::sources::{SourceKind, SourceStatus};
 use ombre_delivery::envoys::Envoys;
 use ombre_release::duration::Moment;
 use ombre_runtime::clock::Clock;
@@ -14,8 +15,6 @@ use tokio::time::Instant;
 
 use super::outcomes::{OutcomeInbox, Reported, Reporters};
 use super::prometheus::{Prometheus, StoreFiles};
-use super::source::SourceKind;
-pub use super::source::SourceStatus;
 use super::statistics::pushed::PushedStatistics;
 use super::statistics::{Reading, ScrapeRequest, Scrapes, Statistics};
 use super::unseen::SeenEnvoys;

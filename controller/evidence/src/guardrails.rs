@@ -56,6 +56,13 @@ struct Answers {
     problems: Problems,
 }
 
+impl Answers {
+    fn add(&mut self, service: &str, name: &str, reading: Reading) {
+        let new = self.new.entry(service.to_owned()).or_default();
+        new.insert(name.to_owned(), reading);
+    }
+}
+
 impl GuardrailStore {
     /// The guardrails whose queries cannot work, each with its service and the reason.
     pub async fn broken(
@@ -104,6 +111,11 @@ impl Guardrails {
             *known = Arc::new(questions);
             is_new
         });
+    }
+
+    /// Adds a value to those of the next tick.
+    pub fn supply(&self, service: &str, name: &str, reading: Reading) {
+        self.answers.lock().add(service, name, reading);
     }
 
     /// The values that came since the last call.
@@ -187,9 +199,7 @@ fn note(
     match answer {
         Ok((value, stable)) => {
             problems.remove(name);
-            let reading = Reading { at, value, stable };
-            let new = answers.new.entry(service.clone()).or_default();
-            new.insert(name.clone(), reading);
+            answers.add(service, name, Reading { at, value, stable });
         }
         Err(error) => {
             let error = error.to_string();

@@ -9,7 +9,6 @@ pub mod guardrails;
 pub mod outcomes;
 mod prometheus;
 pub mod samples;
-pub mod source;
 pub mod split;
 pub mod statistics;
 mod totals;

@@ -86,7 +86,7 @@ impl Audit {
             return true;
         }
         let written = Arc::clone(&entries);
-        let done = store.run(move |store| store.write(|store| store.save_audit(&written)));
+        let done = store.write_async(move |store| store.save_audit(&written));
         if done.await.is_ok() {
             return true;
         }

@@ -32,7 +32,6 @@ pub(crate) mod outcomes;
 pub(crate) mod overrides;
 pub(crate) mod policy;
 pub mod preview;
-mod ramp;
 pub(crate) mod recover;
 pub(crate) mod relay;
 mod release_log;

@@ -2,7 +2,7 @@
 
 use ombre_api::records::AuditRecord;
 use ombre_api::timestamp::short;
-use ombre_api::views::{Page, Whole};
+use ombre_api::whole::{Page, Whole};
 use ombre_release::duration::Moment;
 use ombre_runtime::terminal::escaped;
 use serde_json::{Value, json};

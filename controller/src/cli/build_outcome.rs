@@ -8,7 +8,7 @@ use ombre_api::builds::BuildsView;
 use ombre_api::history::HistoryEvent;
 use ombre_api::records::HistoryEntry;
 use ombre_api::timestamp::short;
-use ombre_api::views::Page;
+use ombre_api::whole::Page;
 use ombre_engine::release_log::Dismissal;
 use ombre_release::builds::{Build, BuildState};
 use ombre_release::duration::Moment;

@@ -9,7 +9,8 @@ use ombre_api::builds::SlotUsage;
 use ombre_api::error::ErrorCode;
 use ombre_api::messages::{CommandRequest, Running};
 use ombre_api::records::Backlog;
-use ombre_api::views::{CommandOutcome, Whole};
+use ombre_api::services::CommandResponse;
+use ombre_api::whole::Whole;
 use ombre_plan::share::Share;
 use ombre_release::duration::Millis;
 use ombre_release::machine::{Command, PhaseName};
@@ -25,10 +26,15 @@ use super::output::OutputFormat;
 use super::propagation::wait_until;
 use super::release::{self, ReleaseArgs};
 use super::values::{duration, share};
-use super::wait::{self, Standing, WaitFor, Wanted};
+use super::wait::{self, WaitFor, Wanted};
 
 /// What a command did to one release.
-type Outcome = Whole<CommandOutcome>;
+/// The response to a command.
+struct Outcome {
+    response: Whole<CommandResponse>,
+    /// How many Envoys run its result. `None` once the controller does not answer any more.
+    envoys: Option<Running>,
+}
 
 /// A command to a release.
 #[derive(Clone, Debug, clap::Args)]
@@ -211,7 +217,7 @@ pub(crate) fn run(
     if !args.service.contains('*') {
         let mut release = carry_out(&client, args, &args.service, command, output)?;
         confirm(&client, vec![&mut release]);
-        output.print(&release, answer_text(&release))?;
+        output.print(&release.response, answer_text(&release))?;
         return Ok(Ended::Done);
     }
     let mut ended = Ended::Done;
@@ -228,7 +234,7 @@ pub(crate) fn run(
     }
     confirm(&client, answers.iter_mut().flatten().collect());
     let shown = answers.iter().map(|answer| match answer {
-        Ok(outcome) => (json!(outcome), answer_text(outcome)),
+        Ok(outcome) => (json!(outcome.response), answer_text(outcome)),
         Err((service, error)) => (
             json!({ "service": service, "error": error }),
             format!("{service}: {}", escaped(error)),
@@ -298,7 +304,10 @@ fn carry_out(
         "discarding {waiting} sync log entries that the stable version does not have yet"
     ));
     let mut release = send(client, args, service, command)?;
-    release.json.insert("given_up".to_owned(), waiting.into());
+    release
+        .response
+        .json
+        .insert("given_up".to_owned(), waiting.into());
     Ok(release)
 }
 
@@ -309,7 +318,9 @@ fn confirm(client: &ControllerClient, mut open: Vec<&mut Outcome>) {
         open.retain(|outcome| !is_running(outcome));
         let now = match &open[..] {
             [] => return true,
-            [one] => client.release(&one.service).map(|it| vec![it.view]),
+            [one] => client
+                .release(&one.response.release.service)
+                .map(|it| vec![it.view.release]),
             _ => client.services().map(|it| it.view.services),
         };
         let now = now
@@ -332,7 +343,9 @@ fn send(
 ) -> anyhow::Result<Outcome> {
     let found = match command {
         // A release that cannot be shown cannot be promoted either, and that answer has the reason.
-        Command::Promote | Command::Approve => Standing::of(client, service).ok(),
+        Command::Promote | Command::Approve => {
+            client.release(service).ok().map(|it| it.view.release)
+        }
         _ => None,
     };
     let body = CommandRequest {
@@ -345,25 +358,35 @@ fn send(
         gate: args.gate.clone(),
         id: args.id.clone(),
     };
-    typed(client.post(&service_path(service, "/commands")?, &body))
+    let response: Whole<CommandResponse> =
+        typed(client.post(&service_path(service, "/commands")?, &body))?;
+    Ok(Outcome {
+        envoys: Some(response.release.envoys),
+        response,
+    })
 }
 
-fn is_running(outcome: &CommandOutcome) -> bool {
+fn is_running(outcome: &Outcome) -> bool {
     outcome.envoys.is_some_and(|it| it.running >= it.serving)
 }
 
 /// Updates how many Envoys run it. That is unknown when `now` lacks the service.
 fn note_envoys(outcome: &mut Outcome, now: &BTreeMap<String, Running>) {
-    let envoys = now.get(&outcome.service).copied();
-    outcome.view.envoys = envoys;
-    outcome.json.insert("envoys".to_owned(), json!(envoys));
+    outcome.envoys = now.get(&outcome.response.release.service).copied();
+    let json = &mut outcome.response.json;
+    json.insert("envoys".to_owned(), json!(outcome.envoys));
 }
 
 /// What the command did, who runs it, and what comes next; or why it did nothing.
-fn answer_text(outcome: &CommandOutcome) -> String {
+fn answer_text(outcome: &Outcome) -> String {
     let Running { serving, running } = outcome.envoys.unwrap_or_default();
+    let CommandResponse {
+        done,
+        moved,
+        release,
+    } = &*outcome.response;
     let envoys = match serving {
-        _ if !outcome.moved => String::new(),
+        _ if !moved => String::new(),
         _ if outcome.envoys.is_none() => {
             "; propagation status unknown, see `ombre envoys`".to_owned()
         }
@@ -371,8 +394,7 @@ fn answer_text(outcome: &CommandOutcome) -> String {
         all if all == running => format!("; {all}/{all} Envoys updated"),
         all => format!("; {running}/{all} Envoys updated, see `ombre envoys`"),
     };
-    let [service, done, next] =
-        [&outcome.service, &outcome.done, &outcome.next].map(|it| escaped(it));
+    let [service, done, next] = [&release.service, done, &release.next].map(|it| escaped(it));
     format!("{service}: {done}{envoys}\nnext: {next}")
 }
 
@@ -385,6 +407,8 @@ fn phase(text: &str) -> Result<PhaseName, String> {
 
 #[cfg(test)]
 mod tests {
+    use ombre_engine::testing::Story;
+
     use super::*;
 
     #[test]
@@ -421,8 +445,18 @@ mod tests {
             ),
             ("no answer", json!({}), "; propagation status unknown"),
         ] {
-            let release = json!({ "service": "shop", "done": "moved", "why": "", "moved": true, "next": "-", "envoys": envoys(2, 0) });
-            let mut release = serde_json::from_value(release).unwrap();
+            let response = CommandResponse {
+                done: "moved".to_owned(),
+                moved: true,
+                release: Story::new("").detail(|_| {}).release,
+            };
+            let mut release = Outcome {
+                response: Whole::of(&response).unwrap(),
+                envoys: Some(Running {
+                    serving: 2,
+                    running: 0,
+                }),
+            };
             note_envoys(&mut release, &serde_json::from_value(now).unwrap());
             let text = answer_text(&release);
             assert!(

@@ -4,8 +4,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use ombre_api::envoys::Presence;
 use ombre_api::messages::Service;
-use ombre_api::views::{Presence, Services};
+use ombre_api::services::ReleaseList;
 use ombre_delivery::envoy_files::inspection::Inspection;
 use ombre_envoy::check::{self, Evidence, Known, Notes};
 use ombre_envoy::target::Target;
@@ -14,7 +15,7 @@ use ombre_release::builds::HomeState;
 use ombre_runtime::http_clients::address::shown;
 use ombre_runtime::terminal::escaped;
 use reqwest::Url;
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 
 use super::controller_client::{ControllerArgs, ControllerClient, runtime};
 use super::exit::Ended;
@@ -176,8 +177,8 @@ fn controller(args: &DoctorArgs, checkup: &mut Checkup) -> (Known, Vec<ServiceAp
     let serving = status
         .envoys
         .iter()
-        .filter(|it| it.presence == Presence::Serving);
-    let connected = Vec::from_iter(serving.map(|envoy| envoy.name.clone()));
+        .filter(|it| it.envoy.presence == Presence::Serving);
+    let connected = Vec::from_iter(serving.map(|it| it.envoy.id.name.clone()));
     if connected.is_empty() {
         checkup.mend.push(NO_ENVOY.to_owned());
     }
@@ -191,17 +192,16 @@ fn controller(args: &DoctorArgs, checkup: &mut Checkup) -> (Known, Vec<ServiceAp
         checkup.fine.extend(super::status::controllers(&status));
     }
     let read = status.envoys.iter().filter(|envoy| envoy.has_statistics);
-    let read = read.map(|envoy| envoy.name.clone()).collect();
-    let apis = status.json.get("apis").map(Vec::deserialize);
+    let read = read.map(|it| it.envoy.id.name.clone()).collect();
     let policy = status.view.policy.map(|policy| policy.services);
     (
         known(policy.unwrap_or_default(), &services, read),
-        apis.and_then(Result::ok).unwrap_or_default(),
+        status.view.apis,
         connected,
     )
 }
 
-fn known(services: Vec<Service>, releases: &Services, read: Vec<String>) -> Known {
+fn known(services: Vec<Service>, releases: &ReleaseList, read: Vec<String>) -> Known {
     let is_judged = releases.services.iter().any(|it| it.guarded);
     let evidence = if services.iter().any(|it| it.reads_statistics) {
         Evidence::Statistics
@@ -246,11 +246,11 @@ fn known(services: Vec<Service>, releases: &Services, read: Vec<String>) -> Know
             claims: service.claims,
         }
     };
-    let mut states = releases.services.iter().flat_map(|release| &release.state);
+    let mut states = releases.services.iter().map(|release| &release.state);
     let serving = releases
         .clusters
         .iter()
-        .map(|breaker| breaker.cluster_name.clone());
+        .map(|it| it.breaker.cluster_name.clone());
     Known {
         services: services.into_iter().map(checked).collect(),
         serving: serving.collect(),

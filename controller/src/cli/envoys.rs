@@ -1,6 +1,7 @@
 //! `ombre envoys`: what each Envoy does with the traffic, and whether it follows.
 
-use ombre_api::views::Envoys;
+use ombre_api::envoys::EnvoyList;
+use ombre_plan::filter_kind::FilterKind;
 use ombre_release::duration::Moment;
 use ombre_runtime::clock::wall;
 
@@ -27,7 +28,7 @@ pub(crate) fn run(args: &EnvoysArgs, output: OutputFormat) -> anyhow::Result<()>
     output.print(&answer, envoys_text(&answer, verbose, wall()))
 }
 
-fn envoys_text(answer: &Envoys, verbose: bool, now: Moment) -> String {
+fn envoys_text(answer: &EnvoyList, verbose: bool, now: Moment) -> String {
     let heads = ["ENVOY", "STATE", "SEEN", "BEHIND FOR", "STATISTICS", "RUNS"];
     let mut rows = vec![heads.map(str::to_owned)];
     let heads = [
@@ -40,23 +41,19 @@ fn envoys_text(answer: &Envoys, verbose: bool, now: Moment) -> String {
         "FILTER",
     ];
     let mut internals = vec![heads.map(str::to_owned)];
-    for envoy in &answer.envoys {
-        let name = match &envoy.instance {
-            None => envoy.name.clone(),
-            Some(instance) => format!("{} ({instance})", envoy.name),
-        };
-        let statistics = match envoy.has_statistics {
+    for view in &answer.envoys {
+        let envoy = &view.envoy;
+        let statistics = match view.has_statistics {
             true => "read",
             false => "none",
         };
         rows.push([
-            name,
+            envoy.id.to_string(),
             envoy.presence.to_string(),
             format!("{} ago", age(moment(&envoy.last_seen), now)),
-            age(envoy.behind_since.as_deref().and_then(moment), now),
+            age(view.behind_since.as_deref().and_then(moment), now),
             statistics.to_owned(),
-            envoy
-                .runs
+            view.runs
                 .replace("what was decided last", "the latest update"),
         ]);
         let stream = envoy.xds.as_ref().and_then(|xds| xds.streams.first());
@@ -64,10 +61,10 @@ fn envoys_text(answer: &Envoys, verbose: bool, now: Moment) -> String {
             optional(envoy.applied.policy),
             optional(envoy.applied.decisions),
             optional(envoy.workers),
-            envoy.reads.clone(),
+            envoy.reads.to_string(),
             optional(envoy.rejected),
             optional(stream.map(|stream| &stream.stage)),
-            optional(envoy.filter.as_ref()),
+            optional(envoy.filter.map(FilterKind::name)),
         ]);
     }
     if rows.len() == 1 {
@@ -88,20 +85,26 @@ fn envoys_text(answer: &Envoys, verbose: bool, now: Moment) -> String {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
+    use ombre_api::envoys::Presence;
+    use ombre_delivery::testing::envoy_view;
+    use ombre_plan::document::Revision;
 
     use super::*;
 
     #[test]
     fn envoys_show_what_they_do() {
         let now = Moment::from_unix_millis(1_767_225_635_000);
-        let answer = json!({ "envoys": [
-            { "name": "edge-1", "presence": "serving", "last_seen": "2026-01-01T00:00:00.000Z", "behind_since": null,
-                "has_statistics": true, "runs": "what was decided last", "applied": { "policy": 5, "decisions": 6 }, "reads": "all" },
-            { "name": "edge-2", "instance": "a", "last_seen": "", "applied": {}, "reads": "all", "presence": "silent", "behind_since": "2026-01-01T00:00:00.000Z",
-                "has_statistics": false, "runs": "shop with 10% for the candidate, not 20%" },
-        ] });
-        let answer = serde_json::from_value(answer).unwrap();
+        let mut current = envoy_view("edge-1", Presence::Serving);
+        current.envoy.applied.policy = Some(Revision::new(5));
+        current.envoy.applied.decisions = Some(Revision::new(6));
+        let mut behind = envoy_view("edge-2", Presence::Silent);
+        behind.envoy.id.instance = Some("a".to_owned());
+        behind.behind_since = Some(behind.envoy.last_seen.clone());
+        behind.has_statistics = false;
+        behind.runs = "shop with 10% for the candidate, not 20%".to_owned();
+        let answer = EnvoyList {
+            envoys: vec![current, behind],
+        };
         let text = envoys_text(&answer, false, now);
         let lines: Vec<&str> = text.lines().collect();
         let [head, first, second] = lines[..] else {
@@ -119,7 +122,7 @@ mod tests {
         );
         let wide = envoys_text(&answer, true, now);
         assert!(wide.contains("5       6          -        all"), "{wide}");
-        let none = envoys_text(&Envoys { envoys: Vec::new() }, false, now);
+        let none = envoys_text(&EnvoyList { envoys: Vec::new() }, false, now);
         assert!(none.starts_with("no Envoy has connected"), "{none}");
     }
 }

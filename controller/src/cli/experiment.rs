@@ -8,7 +8,7 @@ use ombre_api::experiments::{
     Experiment, ExperimentAction, ExperimentCommand, ExperimentList, ExperimentResults,
     ExperimentState,
 };
-use ombre_api::views::Whole;
+use ombre_api::whole::Whole;
 use ombre_experiments::csv;
 use ombre_language::policy::is_name;
 

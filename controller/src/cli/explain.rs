@@ -4,7 +4,7 @@
 
 use std::path::PathBuf;
 
-use ombre_api::views::Described;
+use ombre_api::whole::Described;
 use ombre_delivery::policies::compiled::Compiled;
 use ombre_language::explain::{explain_routed, read_trace};
 use ombre_language::policy::SlotTables;

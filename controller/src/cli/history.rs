@@ -6,7 +6,7 @@ use std::collections::VecDeque;
 use ombre_api::history::EntryKind;
 use ombre_api::records::HistoryEntry;
 use ombre_api::timestamp::short;
-use ombre_api::views::{Page, Whole};
+use ombre_api::whole::{Page, Whole};
 use ombre_release::duration::Moment;
 use serde_json::json;
 

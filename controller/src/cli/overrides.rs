@@ -4,7 +4,7 @@
 use anyhow::bail;
 use ombre_api::messages::OverridesResponse;
 use ombre_api::timestamp::short;
-use ombre_api::views::Whole;
+use ombre_api::whole::Whole;
 use ombre_delivery::policies::overrides::{FLEET, place, sentence_in_force, sentence_of};
 use ombre_release::duration::Moment;
 use ombre_runtime::terminal::escaped;

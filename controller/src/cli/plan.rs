@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use anyhow::anyhow;
-use ombre_api::views::{Described, Preview, Whole};
+use ombre_api::whole::{Described, Whole};
 use ombre_delivery::policies::compiled::Compiled;
 use ombre_delivery::policies::preview::{InForce, preview};
 use ombre_language::decisions::Overrides;
@@ -34,6 +34,12 @@ pub(crate) struct PlanArgs {
     pub at: ControllerArgs,
 }
 
+/// The field of a preview that decides the exit code.
+#[derive(serde::Deserialize)]
+struct Previewed {
+    changes: bool,
+}
+
 /// Prints what would change.
 pub(crate) fn run(args: &PlanArgs, output: OutputFormat) -> anyhow::Result<Ended> {
     let given = proposed::read(&args.files)?;
@@ -43,7 +49,7 @@ pub(crate) fn run(args: &PlanArgs, output: OutputFormat) -> anyhow::Result<Ended
             files: given.into_iter().map(Into::into).collect(),
         };
         let answer = client.post("/v1/policy/preview", &request);
-        let answer: Described<Whole<Preview>> = typed(answer.map_err(with_way_out))?;
+        let answer: Described<Whole<Previewed>> = typed(answer.map_err(with_way_out))?;
         output.print(&answer.subject, answer.text)?;
         answer.subject.changes
     } else {

@@ -3,8 +3,8 @@
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
+use ombre_api::envoys::Presence;
 use ombre_api::messages::Running;
-use ombre_api::views::Presence;
 use ombre_release::duration::Millis;
 
 use super::controller_client::{ControllerClient, Refused};
@@ -156,8 +156,8 @@ impl Polling {
         }
         !client.status().is_ok_and(|status| {
             status.uptime_seconds < CONNECTING_SECONDS
-                || status.envoys.iter().any(|envoy| {
-                    matches!(envoy.presence, Presence::Unconfirmed | Presence::Serving)
+                || status.envoys.iter().any(|it| {
+                    matches!(it.envoy.presence, Presence::Unconfirmed | Presence::Serving)
                 })
         })
     }

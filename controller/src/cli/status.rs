@@ -9,13 +9,11 @@ mod tests;
 use std::time::Duration;
 
 use ombre_api::health::ServiceHealth;
-use ombre_api::jobs::JobView;
 use ombre_api::messages::{Attention, Running, Traffic};
-use ombre_api::views::{Status, Whole};
+use ombre_api::status::Status;
 use ombre_language::problem::Problem;
 use ombre_runtime::clock::wall;
 use ombre_runtime::terminal::escaped;
-use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::controller_client::{ControllerArgs, ControllerClient, is_not_found};
@@ -67,16 +65,15 @@ fn status(
     client: &ControllerClient,
 ) -> anyhow::Result<(Value, String)> {
     let mut controller = client.status()?;
-    let health = health::read(&controller.json);
-    let failing = health.iter().flat_map(ServiceHealth::attention);
+    let failing = Vec::from_iter(controller.health.iter().flat_map(ServiceHealth::attention));
     controller.view.needs_person.splice(..0, failing);
     let notes = notes(&controller, args.service.as_deref());
     let (mut answer, text) = match &args.service {
-        Some(service) => of_service(service, verbose, (&controller, &health), client)?,
+        Some(service) => of_service(service, verbose, &controller, client)?,
         None => {
             let mut releases = client.services()?;
-            let text = overview::text(&controller, &releases, &health, verbose, wall());
-            let jobs = jobs(&controller).into_iter();
+            let text = overview::text(&controller, &releases, verbose, wall());
+            let jobs = controller.jobs.iter();
             let text = with_lines(
                 text,
                 jobs.map(|it| format!("job: {}, {}", it.service, it.text)),
@@ -101,12 +98,6 @@ fn with_lines(text: String, lines: impl Iterator<Item = String>) -> String {
     }
 }
 
-/// The jobs of all services.
-fn jobs(controller: &Whole<Status>) -> Vec<JobView> {
-    let jobs = controller.json.get("jobs").map(Vec::deserialize);
-    jobs.and_then(Result::ok).unwrap_or_default()
-}
-
 /// The notes on the policy; for one service, without those on other policy files.
 fn notes(controller: &Status, service: Option<&str>) -> Vec<Problem> {
     let mut notes = controller.notes.clone();
@@ -122,7 +113,7 @@ fn notes(controller: &Status, service: Option<&str>) -> Vec<Problem> {
 fn of_service(
     name: &str,
     verbose: bool,
-    (controller, health): (&Whole<Status>, &[ServiceHealth]),
+    controller: &Status,
     client: &ControllerClient,
 ) -> anyhow::Result<(Value, String)> {
     let mut services = controller.policy.iter().flat_map(|it| &it.services);
@@ -143,11 +134,11 @@ fn of_service(
         versions: service.map(|it| &*it.versions),
         traffic: service.map(|it| &*it.traffic),
         overrides: service.map(|it| &*it.overrides),
-        health: health.iter().find(|it| it.service == name),
+        health: controller.health.iter().find(|it| it.service == name),
         audiences: service.map(|it| &*it.audiences),
         lanes: service.map(|it| &*it.lanes),
         slots: service.and_then(|service| service.slots.as_ref()),
-        jobs: Vec::from_iter(jobs(controller).into_iter().filter(|it| it.service == name)),
+        jobs: Vec::from_iter(controller.jobs.iter().filter(|it| it.service == name)),
         experiments: service.map(|it| &*it.experiments),
         silence: service.and_then(|it| it.silence.as_deref()),
         envoys_behind: behind.collect(),

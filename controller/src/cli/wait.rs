@@ -1,31 +1,28 @@
 //! `ombre wait`: waits for the end of a release, for pipelines.
 
 mod template;
+mod waiting;
 
 use ombre_api::builds::{BuildsStatus, BuildsView};
-use ombre_api::messages::Running;
 use ombre_api::records::HistoryEntry;
-use ombre_api::stages::Stages;
-use ombre_api::views::Page;
+use ombre_api::services::ReleaseView;
+use ombre_api::whole::Page;
 use ombre_plan::outcomes::Exemplar;
 use ombre_plan::share::Share;
 use ombre_release::builds::{Build, BuildState};
-use ombre_release::duration::{Millis, Moment};
-use ombre_release::machine::{BuildRecord, PhaseName};
+use ombre_release::duration::Millis;
+use ombre_release::machine::PhaseName;
 use ombre_runtime::terminal::exemplar;
-use serde::Deserialize;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::build_outcome;
-use super::controller_client::{
-    ControllerArgs, ControllerClient, is_not_found, service_path, typed,
-};
+use super::controller_client::{ControllerArgs, ControllerClient, is_not_found, typed};
 use super::exit::Ended;
 use super::output::OutputFormat;
 use super::polling::{Polling, Progress, UNAPPLIED};
 use super::progress::Waiting;
-use super::screen::View;
 use super::values::duration;
+pub(super) use waiting::waiting_for;
 
 /// `ombre wait`.
 #[derive(Clone, Debug, clap::Args)]
@@ -71,109 +68,11 @@ pub(super) struct Wanted<'a> {
     build_id: Option<&'a str>,
 }
 
-/// Where a release stands.
-#[derive(Clone, Deserialize)]
-pub(super) struct Standing {
-    pub(super) phase: PhaseName,
-    pub(super) share: Share,
-    candidate: String,
-    build_id: Option<String>,
-    pub(super) next: String,
-    #[serde(default)]
-    pub(super) group: Option<String>,
-    state: State,
-    #[serde(flatten)]
-    account: Account,
-    #[serde(default)]
-    envoys: Running,
-    #[serde(default)]
-    stages: Stages,
-}
-
-/// Why a release stands there.
-#[derive(Clone, Default, Deserialize)]
-#[serde(default)]
-struct Account {
-    why: String,
-    needs_person: Vec<String>,
-    held_by: Vec<String>,
-    judgement: Value,
-}
-
 /// What a wait saw last.
 enum Seen {
     Nothing,
-    Release(Box<Standing>),
+    Release(Box<ReleaseView>),
     Build(Box<BuildsStatus>, Build),
-}
-
-#[derive(Clone, Deserialize)]
-struct State {
-    /// Whether it has not begun.
-    #[serde(default)]
-    waits: bool,
-    #[serde(default)]
-    promoted: bool,
-    serial: Option<u64>,
-    shared_fault: Option<Moment>,
-    #[serde(default)]
-    record: Box<BuildRecord>,
-}
-
-impl Standing {
-    /// Asks the controller.
-    pub(super) fn of(client: &ControllerClient, service: &str) -> anyhow::Result<Self> {
-        let answer = client.get(&service_path(service, "")?)?;
-        Ok(serde_json::from_value(answer)?)
-    }
-
-    pub(super) fn record(&self) -> &BuildRecord {
-        &self.state.record
-    }
-
-    /// Its last move and what it waits for, with the reasons for a hold and the requests behind them.
-    pub(super) fn progress(self, client: &ControllerClient, service: &str) -> Waiting {
-        let Account {
-            why,
-            mut needs_person,
-            held_by,
-            judgement,
-        } = self.account;
-        let endpoints = client.endpoints(service);
-        let has_findings = judgement.pointer("/findings/0").is_some();
-        if has_findings && !self.stages.is_returning {
-            needs_person.extend(exemplar::lines(&endpoints.samples));
-        }
-        let goes_on = self.phase == PhaseName::Ramping
-            || self.phase == PhaseName::Stable && self.share == Share::FULL;
-        let advice = match self.stages.is_returning {
-            true => format!(
-                "they run the same build, so if its dependencies are healthy, run `ombre release {service} --undo -- DEPLOY`"
-            ),
-            false => format!("look for a shared cause, and see `ombre status {service}`"),
-        };
-        let is_shared = self.state.shared_fault.is_some() && self.phase == PhaseName::Suspect;
-        let incident = is_shared.then(|| {
-            format!(
-                "{service}: the builds are both failing, so a rollback would not help; waiting at {}: {advice}",
-                self.share
-            )
-        });
-        Waiting {
-            incident,
-            event: format!("{service}: {why}"),
-            status: format!("waiting at {}; next: {}", self.share, self.next),
-            is_routine: goes_on && !has_findings && held_by.is_empty() && needs_person.is_empty(),
-            details: needs_person,
-            view: (!self.stages.shares.is_empty()).then(|| View {
-                service: service.to_owned(),
-                stages: self.stages,
-                share: self.share.as_percent(),
-                is_promoted: self.state.promoted,
-                endpoints,
-            }),
-        }
-    }
 }
 
 /// Waits until the release has ended, or the time is up.
@@ -247,7 +146,7 @@ impl<'a> Wanted<'a> {
         self.candidate.is_some() || self.build_id.is_some()
     }
 
-    fn is_other(&self, standing: &Standing) -> bool {
+    fn is_other(&self, standing: &ReleaseView) -> bool {
         !self.is_of(&standing.candidate, standing.build_id.as_deref())
     }
 
@@ -289,11 +188,13 @@ impl<'a> Wanted<'a> {
         client: &ControllerClient,
         polling: &Polling,
     ) -> anyhow::Result<(Seen, Progress)> {
-        let answer = Standing::of(client, self.service);
+        let answer = client.release(self.service);
         let is_gone = answer
             .as_ref()
-            .map_or_else(is_not_found, |standing| self.is_other(standing));
-        let has_serial = answer.as_ref().is_ok_and(|it| it.state.serial.is_some());
+            .map_or_else(is_not_found, |it| self.is_other(&it.release));
+        let has_serial = answer
+            .as_ref()
+            .is_ok_and(|it| it.release.state.serial.is_some());
         let slots = match (is_gone || has_serial).then(|| client.builds(self.service)) {
             Some(Err(error)) if !is_not_found(&error) => return Err(error),
             answer => answer.and_then(Result::ok),
@@ -306,27 +207,28 @@ impl<'a> Wanted<'a> {
             let progress = polling.when_applied(client, status.view.envoys, ended);
             return Ok((Seen::Build(status.clone().into(), build.clone()), progress));
         }
-        let standing = match answer {
+        let detail = match answer {
             Err(_) if is_gone && self.is_named() => {
                 return Ok((Seen::Nothing, Progress::waiting(self.unseen())));
             }
-            answer => answer?,
+            answer => answer?.view,
         };
+        let standing = &detail.release;
         let is_watched =
             slots.is_some() && standing.phase == PhaseName::Stable && standing.share == Share::FULL;
-        let progress = match self.ended(&standing) {
+        let progress = match self.ended(standing) {
             Some(ended) if !is_watched => polling.when_applied(client, standing.envoys, ended),
             _ if is_gone => Progress::waiting(self.unseen()),
             _ => Progress::Waiting(Box::new(Waiting {
                 is_routine: false,
-                ..standing.clone().progress(client, self.service)
+                ..waiting_for(client, &detail)
             })),
         };
-        Ok((Seen::Release(standing.into()), progress))
+        Ok((Seen::Release(detail.release.into()), progress))
     }
 
     /// How the release ended; `None` while it has not.
-    fn ended(&self, standing: &Standing) -> Option<Ended> {
+    fn ended(&self, standing: &ReleaseView) -> Option<Ended> {
         // One that fails in the shadow has not begun either, and has ended.
         let waits = standing.state.waits && standing.phase == PhaseName::Stable;
         if self.is_other(standing) || waits {
@@ -337,12 +239,12 @@ impl<'a> Wanted<'a> {
 
     fn print(
         &self,
-        last: &Standing,
+        last: &ReleaseView,
         ended: Ended,
         exemplars: &[Exemplar],
         output: OutputFormat,
     ) -> anyhow::Result<()> {
-        let Standing {
+        let ReleaseView {
             phase,
             share,
             candidate,
@@ -409,6 +311,8 @@ impl WaitFor {
 
 #[cfg(test)]
 mod tests {
+    use ombre_engine::testing::Story;
+
     use super::*;
 
     const HALF: Share = Share::whole_percent(50);
@@ -442,23 +346,12 @@ mod tests {
 
     #[test]
     fn release_of_another_candidate_is_not_the_end() {
-        let standing = |candidate: &str, build: Option<&str>, waits| Standing {
-            stages: Stages::default(),
-            envoys: Running::default(),
+        let standing = |candidate: &str, build: Option<&str>, waits| ReleaseView {
             phase: PhaseName::Stable,
             share: Share::FULL,
             candidate: candidate.to_owned(),
             build_id: build.map(str::to_owned),
-            next: "done".to_owned(),
-            group: None,
-            state: State {
-                promoted: false,
-                waits,
-                serial: None,
-                shared_fault: None,
-                record: Box::default(),
-            },
-            account: Account::default(),
+            ..Story::new("").detail(|it| it.waits = waits).release
         };
         let wanted = Wanted {
             candidate: Some("v3"),

@@ -2,8 +2,9 @@
 
 use ombre_api::history::EntryKind;
 use ombre_api::records::HistoryEntry;
+use ombre_api::services::ServiceDetail;
 use ombre_api::timestamp::short;
-use ombre_api::views::{Release, Whole};
+use ombre_api::whole::Whole;
 use ombre_runtime::terminal::{escaped, exemplar};
 use serde_json::json;
 
@@ -71,7 +72,7 @@ pub(crate) fn run(args: &WhyArgs, output: OutputFormat) -> anyhow::Result<()> {
     output.print(&answer, lines.join("\n"))
 }
 
-fn why(moves: &[Whole<HistoryEntry>], release: Option<&Release>) -> String {
+fn why(moves: &[Whole<HistoryEntry>], detail: Option<&ServiceDetail>) -> String {
     let mut lines = Vec::new();
     let mut shown = Vec::new();
     for entry in moves {
@@ -91,13 +92,19 @@ fn why(moves: &[Whole<HistoryEntry>], release: Option<&Release>) -> String {
     if lines.is_empty() {
         lines.push("no traffic changes yet".to_owned());
     }
-    let judged = release
-        .filter(|release| !release.details.is_empty())
-        .and_then(|release| release.judgement.as_ref());
-    lines.extend(judged.map(|judged| format!("current analysis (last {}):", window(judged))));
-    let details = release.iter().flat_map(|release| &release.details);
-    lines.extend(details.map(|it| format!("  {}: {}", escaped(&it.name), escaped(&it.text))));
-    lines.extend(release.map(|release| format!("next: {}", escaped(&release.next))));
+    if let Some(ServiceDetail {
+        release, details, ..
+    }) = detail
+    {
+        let judged = release.judgement.as_ref().filter(|_| !details.is_empty());
+        lines.extend(judged.map(|judged| format!("current analysis (last {}):", window(judged))));
+        lines.extend(
+            details
+                .iter()
+                .map(|it| format!("  {}: {}", escaped(&it.topic), escaped(&it.text))),
+        );
+        lines.push(format!("next: {}", escaped(&release.next)));
+    }
     lines.join("\n")
 }
 

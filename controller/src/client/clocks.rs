@@ -1,7 +1,7 @@
 //! Compares the clocks of the controller and of Envoys with the one here.
 
+use ombre_api::status::Status;
 use ombre_api::timestamp::{moment, moment_of, span};
-use ombre_api::views::Status;
 use ombre_release::duration::{Millis, Moment};
 use ombre_runtime::clock::wall;
 use ombre_runtime::http_clients::address::admin_endpoint;

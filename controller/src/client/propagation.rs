@@ -3,7 +3,7 @@
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use ombre_api::views::{Envoy, Envoys, Presence};
+use ombre_api::envoys::{EnvoyList, EnvoyView, Presence};
 use ombre_runtime::terminal::escaped;
 use serde_json::Value;
 
@@ -49,15 +49,15 @@ impl Followers {
     }
 
     /// Those in an answer, and whether there is nobody to wait for.
-    fn of(answer: &Envoys) -> (Self, bool) {
+    fn of(answer: &EnvoyList) -> (Self, bool) {
         let of_presence = |presence| {
             answer
                 .envoys
                 .iter()
-                .filter(move |it| it.presence == presence)
+                .filter(move |it| it.envoy.presence == presence)
         };
-        let is_behind = |envoy: &&Envoy| envoy.behind_since.is_some();
-        let names = |envoy: &Envoy| escaped(&envoy.name).into_owned();
+        let is_behind = |view: &&EnvoyView| view.behind_since.is_some();
+        let names = |view: &EnvoyView| escaped(&view.envoy.id.name).into_owned();
         let late: Vec<String> = of_presence(Presence::Serving)
             .filter(is_behind)
             .map(names)
@@ -98,44 +98,39 @@ impl Followers {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
+    use ombre_delivery::testing::envoy_view;
 
     use super::*;
 
     #[test]
     fn envoys_that_do_not_follow_are_named() {
-        let envoy = |name: &str, presence: &str, is_behind: bool| {
-            let since = is_behind.then_some("2026-01-01T00:00:00Z");
-            json!({ "name": name, "presence": presence, "behind_since": since,
-                "last_seen": "", "has_statistics": true, "runs": "", "applied": {}, "reads": "all" })
+        let envoy = |name, presence, is_behind: bool| EnvoyView {
+            behind_since: is_behind.then(|| "2026-01-01T00:00:00Z".to_owned()),
+            ..envoy_view(name, presence)
         };
-        let fine = envoy("a", "serving", false);
+        let fine = envoy("a", Presence::Serving, false);
         let behind =
             |names: &[&str]| Followers::AllBut(names.iter().map(|it| (*it).to_owned()).collect());
         for (name, envoys, expected) in [
             ("none", vec![], (Followers::None, true)),
             (
                 "gone",
-                vec![envoy("b", "left", true)],
+                vec![envoy("b", Presence::Left, true)],
                 (Followers::None, true),
             ),
             ("all", vec![fine.clone()], (Followers::All, true)),
             (
                 "late",
-                vec![fine.clone(), envoy("b", "serving", true)],
+                vec![fine.clone(), envoy("b", Presence::Serving, true)],
                 (behind(&["b"]), false),
             ),
             (
                 "cut off",
-                vec![fine, envoy("b", "silent", true)],
+                vec![fine, envoy("b", Presence::Silent, true)],
                 (behind(&["b"]), true),
             ),
         ] {
-            assert_eq!(
-                Followers::of(&serde_json::from_value(json!({ "envoys": envoys })).unwrap()),
-                expected,
-                "{name}"
-            );
+            assert_eq!(Followers::of(&EnvoyList { envoys }), expected, "{name}");
         }
     }
 }

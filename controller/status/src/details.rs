@@ -3,30 +3,18 @@
 
 use std::collections::BTreeMap;
 
+use ombre_api::findings::DetailView;
 use ombre_release::evidence::{Breakdown, Concern, Outlier, Precedent, RouteCheck, Side, Symptom};
 use ombre_release::finding::Scope;
 use ombre_release::fleet::Attempt;
 use ombre_release::judge::{Judgement, LatencyCheck, Percentiles};
 use ombre_release::samples::Ending;
-use serde::Serialize;
-use utoipa::ToSchema;
 
 use super::findings::{differences, finding};
 use super::numbers::{fraction, percent, rounded};
 
 /// A smaller part of a version's requests that is not compared is not mentioned.
 const NOTABLE: f64 = 0.01;
-
-/// One detail of the evidence.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
-pub struct DetailView {
-    /// What it is about: `latency`, `failures`, `route`, `user`, `misrouted`, `not compared`, or the name of another check.
-    pub topic: &'static str,
-    /// What is known.
-    pub text: String,
-    /// Whether it holds the ramp.
-    pub holds: bool,
-}
 
 /// All details of a judgement.
 pub fn details(judgement: &Judgement, attempt: &Attempt) -> Vec<DetailView> {
@@ -38,8 +26,12 @@ pub fn details(judgement: &Judgement, attempt: &Attempt) -> Vec<DetailView> {
             .iter()
             .any(|finding| finding.scope == scope)
     };
-    let mut add = |topic, text: Option<String>, holds| {
-        all.extend(text.map(|text| DetailView { topic, text, holds }));
+    let mut add = |topic: &'static str, text: Option<String>, holds| {
+        all.extend(text.map(|text| DetailView {
+            topic: topic.into(),
+            text,
+            holds,
+        }));
     };
     if let Some(check) = &judgement.latency {
         let is_slower =

@@ -1,26 +1,11 @@
 //! What guardrails measure, and which of it holds a release.
 
-use ombre_api::schemas;
+use ombre_api::findings::GuardrailView;
 use ombre_api::timestamp::short;
 use ombre_release::fleet::Member;
 use ombre_release::guardrail::{GuardrailLimits, GuardrailState, GuardrailStatus};
-use serde::Serialize;
-use utoipa::ToSchema;
 
 use crate::surroundings::Surroundings;
-
-/// A guardrail and what it measures.
-#[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
-pub struct GuardrailView {
-    /// Name, value and limits.
-    #[serde(flatten)]
-    #[schema(value_type = schemas::GuardrailStatus)]
-    pub status: GuardrailStatus,
-    /// The same in a sentence.
-    pub text: String,
-    /// Why there is no value, in the words of the store.
-    pub problem: Option<String>,
-}
 
 /// All guardrails of a release.
 pub fn guardrails(member: &Member, around: &Surroundings<'_>) -> Vec<GuardrailView> {

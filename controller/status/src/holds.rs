@@ -1,5 +1,6 @@
 //! What each hold of a release means, and what ends it.
 
+use ombre_api::findings::HoldView;
 use ombre_api::records::override_end;
 use ombre_api::timestamp::short;
 use ombre_release::calendar::Closed;
@@ -10,28 +11,12 @@ use ombre_release::guardrail::GuardrailHold;
 use ombre_release::judge::Judgement;
 use ombre_release::machine::{Alert, Hold, MovedBy, Phase};
 use ombre_release::triggers::Trigger;
-use serde::Serialize;
-use utoipa::ToSchema;
 
 use super::guardrails::holding;
 use super::{alert, command, hosts, verdict};
 use crate::surroundings::Surroundings;
 
 pub(super) const WITH_A_HOST: &str = "when it has a healthy host";
-
-/// What holds a release.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
-pub struct HoldView {
-    /// Its name, as in `held_by`.
-    pub by: &'static str,
-    /// What it means, and what ends it.
-    pub text: String,
-    /// Whether it lasts until a person does something.
-    pub needs_person: bool,
-    /// Since when, in Unix milliseconds. `null` when the release does not keep that.
-    #[schema(value_type = Option<u64>)]
-    pub since: Option<Moment>,
-}
 
 /// Each hold in `held_by` with what ends it.
 pub fn holds(
@@ -48,7 +33,7 @@ pub fn holds(
             ..
         } = row(by, service, member, around);
         HoldView {
-            by: by.into(),
+            by: <&str>::from(by).into(),
             text,
             needs_person,
             since,

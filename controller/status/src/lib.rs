@@ -31,15 +31,15 @@ mod verdict;
 pub(crate) use alerts::alert_in_full;
 pub use alerts::{alert, asks, concerns};
 pub use commands::{given, refused};
-pub use details::{DetailView, details};
+pub use details::details;
 pub(crate) use evidence::lacking;
 pub(crate) use findings::test;
-pub use guardrails::{GuardrailView, guardrails};
-pub use holds::{HoldView, holds};
+pub use guardrails::guardrails;
+pub use holds::holds;
 pub use milestones::began;
 pub(crate) use milestones::{edited, gate_answered, promoted};
 pub use moves::{LastMove, MoveContext};
-pub use triggers::{TriggerView, triggers};
+pub use triggers::triggers;
 pub use verdict::rule;
 
 /// A command line that can be copied as it is.

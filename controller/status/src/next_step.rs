@@ -429,7 +429,7 @@ services:
         let at = |second: u64| Moment::from_unix_millis(1_000_000_000 + second * 1000);
         let mut fleet = Fleet::default();
         let begun = fleet.reconcile(
-            &load_text(POLICY).unwrap().policy.releases(),
+            &load_text(POLICY).unwrap().policy.releases().into(),
             &at_start(at(0)),
         );
         accept(&mut fleet, &begun.proposals);
@@ -472,7 +472,10 @@ services:
             now,
             ..Surroundings::default()
         };
-        let begun = fleet.reconcile(&specs.into(), &at_start(at(0)));
+        let begun = fleet.reconcile(
+            &std::collections::BTreeMap::from(specs).into(),
+            &at_start(at(0)),
+        );
         accept(&mut fleet, &begun.proposals);
         let sample = |errors| {
             Sample::fresh(Counts {

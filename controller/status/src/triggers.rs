@@ -1,24 +1,12 @@
 //! How far each trigger is from a fail-back.
 
+use ombre_api::findings::TriggerView;
 use ombre_release::judge::Judgement;
 use ombre_release::settings::Settings;
 use ombre_release::triggers::Trigger;
 use ombre_release::triggers::drift::AnswerKind;
-use serde::Serialize;
-use utoipa::ToSchema;
 
 use super::numbers::fraction;
-
-/// A trigger and what it sees.
-#[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
-pub struct TriggerView {
-    /// Its name.
-    pub trigger: &'static str,
-    /// What it sees now, and when it would fire.
-    pub text: String,
-    /// What it sees as a fraction of its limit: it fires when this stays at 1 or above. `null` when it cannot fire now.
-    pub level: Option<f64>,
-}
 
 /// Each trigger that is on, with its newest numbers.
 pub fn triggers(judgement: &Judgement, settings: &Settings) -> Vec<TriggerView> {
@@ -84,7 +72,7 @@ pub fn triggers(judgement: &Judgement, settings: &Settings) -> Vec<TriggerView> 
     });
     let all = [outage, sustained, drift, score].into_iter().flatten();
     let views = all.map(|(trigger, text, level)| TriggerView {
-        trigger: trigger.into(),
+        trigger: <&str>::from(trigger).into(),
         text,
         level,
     });

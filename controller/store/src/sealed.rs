@@ -2,7 +2,7 @@
 //! they are what filters go on with. Each document has a checksum of its own.
 
 use std::fs;
-use std::io::{self};
+use std::io;
 use std::path::{Path, PathBuf};
 
 use ombre_plan::document::{Kind, join, open, split};

@@ -316,10 +316,9 @@ fn exit_codes_are_documented() {
 
 /// Answers every request with a release that ramps at 25 %, and passes on the commands that it gets.
 fn ramping(listener: &TcpListener, commands: &mpsc::Sender<Value>) {
-    let release = json!({
-        "service": "shop", "candidate": "v2", "build_id": null, "phase": "ramping", "share": 25, "state": {},
-        "done": "-", "next": "-", "envoys": { "serving": 0, "running": 0 },
-    });
+    let mut release = json!(ombre_engine::testing::Story::new("").detail(|_| {}));
+    let own = json!({ "phase": "ramping", "share": 25, "done": "-", "moved": false });
+    ombre_tests::standing::merge(&mut release, own);
     let release = release.to_string();
     for stream in listener.incoming() {
         let mut stream = BufReader::new(stream.unwrap());

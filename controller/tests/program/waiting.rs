@@ -2,6 +2,10 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use ombre_api::messages::Running;
+use ombre_engine::testing::Story;
+use ombre_plan::share::Share;
+use ombre_release::machine::Phase;
 use serde_json::{Value, json};
 
 use super::*;
@@ -26,11 +30,12 @@ fn scripted(mut answer: impl FnMut(&str) -> (u16, Value) + Send + 'static) -> St
 
 /// A promoted release, which so many of two Envoys run.
 fn promoted(running: u32) -> (u16, Value) {
-    let envoys = json!({ "serving": 2, "running": running });
-    (
-        200,
-        json!({ "phase": "stable", "share": 100, "candidate": "v2", "next": "", "state": {}, "envoys": envoys }),
-    )
+    let mut detail = Story::new("").detail(|it| it.phase = Phase::Stable { share: Share::FULL });
+    detail.release.envoys = Running {
+        serving: 2,
+        running: running as usize,
+    };
+    (200, json!(detail))
 }
 
 /// The token with this number. It has expired.

@@ -2,7 +2,6 @@
 //! names only the version of what it has, and deletes what the first response leaves out. The clusters that
 //! its routes refer to must therefore be known, also after a restart of the controller.
 
-use crate::proto;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
@@ -11,6 +10,7 @@ use parking_lot::Mutex;
 use prost::Message;
 use tracing::warn;
 
+use crate::proto;
 use crate::snapshot::{Resource, Resources, Type, Version};
 
 /// A change of clusters needs two. An Envoy that missed more than this loses requests for a moment.

@@ -129,13 +129,13 @@ mod tests {
     use envoy_types::pb::google::protobuf::{Struct, Value};
 
     use super::*;
+    use crate::proto;
 
     fn named(id: &str) -> core::Node {
-        core::Node {
+        proto!(core::Node {
             id: id.to_owned(),
             cluster: "edge".to_owned(),
-            ..core::Node::default()
-        }
+        })
     }
 
     #[test]
@@ -168,25 +168,27 @@ mod tests {
 
     #[test]
     fn metadata_is_strings_up_to_a_limit() {
-        let text = |text: &str| Value {
-            kind: Some(Kind::StringValue(text.to_owned())),
+        let text = |text: &str| {
+            proto!(Value {
+                kind: Some(Kind::StringValue(text.to_owned())),
+            })
         };
-        let number = Value {
+        let number = proto!(Value {
             kind: Some(Kind::NumberValue(1.0)),
-        };
+        });
         let mut node = named("e1");
         let mut fields = std::collections::HashMap::new();
         fields.insert("zone".to_owned(), text("a"));
         fields.insert("number".to_owned(), number);
         fields.insert("long".to_owned(), text(&"x".repeat(257)));
-        node.metadata = Some(Struct { fields });
+        node.metadata = Some(proto!(Struct { fields }));
         let read = Node::read(Some(&node)).unwrap();
         let expected = BTreeMap::from([("zone".to_owned(), "a".to_owned())]);
         assert_eq!(read.metadata(), &expected);
         let many = (0..1000).map(|number| (number.to_string(), text("x")));
-        node.metadata = Some(Struct {
+        node.metadata = Some(proto!(Struct {
             fields: many.collect(),
-        });
+        }));
         let read = Node::read(Some(&node)).unwrap();
         assert_eq!(read.metadata().len(), MOST_METADATA);
     }

@@ -1,7 +1,6 @@
 //! The resources of an Envoy. Each version is a hash of the content, so that two controllers, or one before
 //! and after a restart, use the same versions.
 
-use crate::proto;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::str::FromStr;
@@ -10,6 +9,8 @@ use std::sync::Arc;
 use envoy_types::pb::google::protobuf::Any;
 use ombre_plan::document::Revision;
 use xxhash_rust::xxh64::xxh64;
+
+use crate::proto;
 
 /// A resource type, in the order in which Envoy has to receive them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

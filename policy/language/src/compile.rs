@@ -2,6 +2,7 @@
 
 mod chain;
 mod counting;
+mod health;
 mod life_cycle;
 mod pins;
 mod programs;
@@ -28,6 +29,7 @@ use crate::policy::{Host, Layer, Policy, Route, Service, SlotTables, Version};
 use crate::raw::{Metadata, Minors};
 use crate::template::{SegmentKind, Template};
 use chain::Chains;
+pub use health::follow_health;
 
 /// Compiles a policy. `slots` must come from [`Policy::slots`] of the same policy.
 #[must_use]
@@ -107,8 +109,9 @@ pub fn compile_part(
     let mut notes = Vec::from_iter(builds.map(|(name, slots)| slots.note(name)));
     // Newest first, because an Envoy repeats only the beginning of a long text.
     notes.sort_by(|one, other| other.cmp(one));
-    plan.finish()
-        .with_slot_note(notes.iter().map(ToString::to_string).collect())
+    let mut plan = plan.finish();
+    follow_health(&mut plan, policy, slots, is_included);
+    plan.with_slot_note(notes.iter().map(ToString::to_string).collect())
 }
 
 /// The header that [`compile_alone`] reads in place of a unit's claim. Its value gets the same slots.

@@ -282,7 +282,7 @@ impl Policy {
             secret: previous.secret,
             json_secret: previous.json_secret,
             builds: self.builds(previous),
-            health: self.health_records(previous),
+            health: self.health_records(&previous.health),
             groups: groups::salts(&self.services, previous),
         }
     }

@@ -13,7 +13,7 @@ use crate::targeting::ConditionId;
 pub use context::{ContextError, ContextKey};
 
 /// The place of one service in its chain. Other services are given by their numbers in the plan.
-#[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ChainPlan {
     /// The key of its contexts, if it issues any.
     pub key: Option<ContextKey>,
@@ -49,7 +49,7 @@ pub enum Assignee {
 }
 
 /// The features of one experiment group.
-#[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GroupFeatures {
     pub(crate) tag: u32,
     /// The members of a JSON object, each as `"name":value`.

@@ -14,7 +14,7 @@ pub const RESPONSE_PREFIX: &str = "x-ombre-response-";
 pub const UPSTREAM_PATH: &str = "x-ombre-upstream-path";
 
 /// What a service says about its API versions.
-#[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LifeCycle {
     /// The versions whose slot another service picks.
     pub members: Vec<Member>,
@@ -29,7 +29,7 @@ pub struct LifeCycle {
 }
 
 /// A version of a *front* that is a service with builds and slots of its own.
-#[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Member {
     pub(crate) version: u8,
     pub(crate) service: u32,
@@ -46,7 +46,7 @@ pub struct MemberFailover {
 }
 
 /// The default version of a share of the users.
-#[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Migration {
     pub(crate) to: u8,
     pub(crate) share: Share,
@@ -54,7 +54,7 @@ pub struct Migration {
 }
 
 /// The headers that the responses of an API number get.
-#[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Deprecation {
     number: RequestedVersion,
     /// Their names have the [`RESPONSE_PREFIX`].
@@ -78,11 +78,11 @@ impl LifeCycle {
 
 impl Member {
     /// The front's `version` has the slots of `service`.
-    pub const fn new(version: u8, service: u32, failover: MemberFailover) -> Self {
+    pub fn new(version: u8, service: u32) -> Self {
         Self {
             version,
             service,
-            failover,
+            failover: MemberFailover::default(),
         }
     }
 }

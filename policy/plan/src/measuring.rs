@@ -10,7 +10,7 @@ use siphasher::sip::SipHasher13;
 use crate::vocabulary::UnitSource;
 
 /// The measured experiments of a plan, sorted by the positions of service, layer and experiment.
-#[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct MeasuringPlan {
     experiments: Vec<([usize; 3], Arc<MeasuredExperiment>)>,
     /// Encoded in a section of its own.
@@ -20,7 +20,7 @@ pub(crate) struct MeasuringPlan {
 
 /// How a filter follows the people of an experiment with goals. Without it, a filter reports only the kinds of sightings
 /// that every controller reads.
-#[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Tracking {
     /// Where requests carry a user id, and the sources of a visitor id that is linked to it.
     pub login: Option<(UnitSource, Vec<UnitSource>)>,
@@ -51,7 +51,7 @@ pub(crate) enum MintedCookie {
 }
 
 /// An experiment as a filter measures it. Requests in flight keep it when the policy changes.
-#[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MeasuredExperiment {
     /// Its groups and their weights.
     pub stratum: Arc<Stratum>,

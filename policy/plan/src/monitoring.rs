@@ -15,14 +15,14 @@ use crate::share::Share;
 pub use census::{Census, FlowId};
 
 /// A service whose versions have a health. Requests in flight keep it when the policy changes.
-#[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MonitoredService {
     pub(crate) counted: CountedService,
     /// It depends only on the service's name, so that a client keeps its fingerprint from one release to the next.
     pub(crate) seed: Seed,
     /// The policy's own errors, without those that are found in a body.
     pub(crate) errors: Vec<ErrorRule>,
-    takeovers: Vec<Takeover>,
+    pub(crate) takeovers: Vec<Takeover>,
 }
 
 /// Another version serves some or all of a version's requests.
@@ -70,18 +70,14 @@ struct UsedQuota {
 
 impl MonitoredService {
     /// `errors` are all error rules of the service.
-    pub fn new(counted: CountedService, errors: &[ErrorRule], takeovers: Vec<Takeover>) -> Self {
+    pub fn new(counted: CountedService, errors: &[ErrorRule]) -> Self {
         let in_head = errors.iter().filter(|rule| rule.json.is_empty());
         Self {
             seed: Seed::new(Purpose::Rollout, &[&counted.name, " health"].concat()),
             counted,
             errors: in_head.cloned().collect(),
-            takeovers,
+            takeovers: Vec::new(),
         }
-    }
-
-    pub(crate) const fn has_takeovers(&self) -> bool {
-        !self.takeovers.is_empty()
     }
 
     pub(crate) fn takeover(&self, version: u8) -> Option<&Takeover> {

@@ -4,6 +4,7 @@
 mod bindings;
 mod builder;
 mod encoding;
+mod health;
 pub(crate) mod paths;
 mod records;
 mod service;
@@ -34,6 +35,7 @@ pub(crate) use bindings::Binding;
 use bindings::Bindings;
 pub use builder::{NodeId, PlanBuilder};
 pub use encoding::slot_note;
+pub use health::HealthPlan;
 use paths::{AskedMethod, Paths, Tree};
 pub use service::{
     Cohort, ExperimentPlan, GroupPlan, HeaderNames, LayerPlan, MintPlan, RolloutPlan,
@@ -45,7 +47,7 @@ use table::TextSpan;
 const PREFLIGHT: &[u8] = b"access-control-request-method";
 
 /// A policy that is ready to classify requests.
-#[derive(Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Plan {
     paths: Paths,
     routes: Vec<RoutePlan>,
@@ -106,7 +108,7 @@ pub struct Plan {
 }
 
 /// A route, without its path: that is in `paths`.
-#[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct RoutePlan {
     name: TextSpan,
     pub(crate) service: u32,
@@ -114,7 +116,7 @@ pub(crate) struct RoutePlan {
 }
 
 /// What a route decides beside its service.
-#[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RouteOptions {
     /// The segment that is `{version}`.
     pub version_segment: Option<u8>,
@@ -127,7 +129,7 @@ pub struct RouteOptions {
 }
 
 /// The rewrites of a route's path.
-#[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Rewrites {
     /// The rewrite of the route.
     pub of_route: Option<Vec<RewritePart>>,
@@ -136,7 +138,7 @@ pub struct Rewrites {
 }
 
 /// A part of a rewritten path.
-#[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum RewritePart {
     /// Literal text.
     Literal(String),

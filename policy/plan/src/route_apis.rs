@@ -9,7 +9,7 @@ use crate::version::RequestedVersion;
 pub const NEUTRAL_MARK: &str = "any";
 
 /// The API versions that the routes of one service ask for.
-#[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RouteApis {
     /// Set if Envoy's routes have marks. Each cluster has the version for the routes to it that lack one, as in an Envoy
     /// that has not been restarted yet.

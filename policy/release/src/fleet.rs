@@ -15,7 +15,6 @@ mod room;
 
 use std::collections::BTreeMap;
 
-use ombre_plan::outcomes::ExpectedChange;
 use ombre_plan::share::Share;
 use serde::{Deserialize, Serialize};
 
@@ -27,13 +26,12 @@ use crate::machine::{
 };
 use crate::observe::outage;
 pub use crate::observe::{PodState, ReleaseSamples, RouteSamples, Tick};
-use crate::settings::Terms;
 pub use crate::spec::{Attempt, CriticalRoute, ReleaseSpec};
 pub use crate::trial::preemption::WayBack;
 pub use member::Member;
 pub use permits::{MoveRequest, admit};
 pub use proposal::Proposal;
-pub use reconcile::Reconciled;
+pub use reconcile::{Desired, Reconciled, ServiceTerms};
 
 /// All releases and breakers.
 #[derive(Debug, Clone, Default)]
@@ -101,37 +99,6 @@ impl Fleet {
     #[must_use]
     pub fn member(&self, service: &str) -> Option<&Member> {
         self.members.get(service)
-    }
-
-    /// Takes what is known of the hosts of each service's candidate, until the next tick. Call it before
-    /// [`Fleet::reconcile`], for the candidates of the new policy.
-    pub fn know_hosts(&mut self, hosts: BTreeMap<String, HostStatus>) {
-        self.hosts = hosts;
-    }
-
-    /// Takes each service's terms, such as its deadline. Call it after [`Fleet::reconcile`].
-    pub fn know_terms(&mut self, terms: impl Fn(&str) -> Terms) {
-        for (service, member) in &mut self.members {
-            member.terms = terms(service);
-            if member.terms.has_default_json && !member.release.record.has_default_json {
-                member.terms.compares_json = false;
-                member.terms.tolerates_blank_json = false;
-            }
-        }
-    }
-
-    /// Takes the names of each service's versions in messages, where they differ from the policy's.
-    pub fn know_names(&mut self, names: impl Fn(&str) -> Option<Attempt>) {
-        for (service, member) in &mut self.members {
-            member.names = names(service);
-        }
-    }
-
-    /// Takes the changes that are declared for each service. Call it after [`Fleet::reconcile`].
-    pub fn know_changes<'c>(&mut self, changes: impl Fn(&str) -> &'c [ExpectedChange]) {
-        for (service, member) in &mut self.members {
-            member.declare(changes(service));
-        }
     }
 
     /// Judges what happened since the last tick, permits moves, and steps breakers and releases.

@@ -1,5 +1,5 @@
 //! The numbers by which a candidate is judged and moved, complete and valid. They come from a policy's
-//! `degrade` block; `tests/release_simulation.rs` shows what the defaults detect.
+//! `degrade` block; `tests/triggers.rs` shows what the defaults detect.
 
 mod defaults;
 

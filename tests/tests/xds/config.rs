@@ -5,6 +5,7 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
+use ombre_xds::proto;
 use anyhow::{Context, Result, ensure};
 use envoy_types::pb::envoy::config::bootstrap::v3::bootstrap::StaticResources;
 use envoy_types::pb::envoy::config::bootstrap::v3::{Admin, Bootstrap};
@@ -151,10 +152,9 @@ fn snapshot(text: &str) -> Result<Snapshot> {
         configuration: br#"{"cluster": "dns", "secret": "0123456789abcdef"}"#.to_vec(),
         revisions: Revisions::default(),
     };
-    let node = core::Node {
+    let node = proto!(core::Node {
         id: "envoy-1".to_owned(),
-        ..core::Node::default()
-    };
+    });
     let group = NodeGroup::of(&policy, &Node::read(Some(&node))?);
     Ok(resources::of(&policy, &extension, &group))
 }
@@ -195,15 +195,13 @@ fn in_place(snapshot: &Snapshot) -> Result<Bootstrap> {
             *any = pack_any(manager);
         }
     }
-    Ok(Bootstrap {
-        static_resources: Some(StaticResources {
+    Ok(proto!(Bootstrap {
+        static_resources: Some(proto!(StaticResources {
             listeners,
             clusters,
-            ..StaticResources::default()
-        }),
+        })),
         admin: Some(Admin::default()),
-        ..Bootstrap::default()
-    })
+    }))
 }
 
 fn decoded<M: Message + Default>(resources: &Resources) -> Result<Vec<M>> {

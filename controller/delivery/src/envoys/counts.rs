@@ -2,10 +2,10 @@
 
 use std::time::{Duration, Instant};
 
+use ombre_api::envoys::Readable;
 use ombre_plan::document::{Kind, Revision};
 
 use super::{Envoy, Presence, XdsStatus};
-use crate::policies::published::Readable;
 
 /// The number of Envoys by what is wrong with them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -5,42 +5,29 @@ use std::sync::Arc;
 
 use axum::http::HeaderMap;
 use ombre_access::ServicePatterns;
+use ombre_api::envoys::EntryReport;
 use ombre_language::policy::Policy;
 use ombre_language::problem::{Problem, Problems};
-use serde::{Deserialize, Serialize};
-use utoipa::ToSchema;
 
-use super::envoy_id::text;
-use super::{Envoy, EnvoyId, Envoys, Presence};
+use super::envoy_id::{identify, text};
+use super::{Envoy, Envoys, Presence};
 use crate::policies::load::PolicyCheck;
 
 /// Above the longest list that a filter sends.
 const LONGEST_CRASH: usize = 8192;
 
-/// What the polls of an Envoy say of its filter entry.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-pub struct EntryReport {
-    /// Whether cluster specifiers or a mesh's routes follow its decisions. They do not over xDS.
-    pub routes_by_match: bool,
-    /// The number of its workers whose filter has crashed. Their requests take the original routes.
-    pub crashed_workers: u32,
-    /// The clusters of those routes, while a worker has crashed. `null` when they are not known.
-    pub bypass_clusters: Option<Vec<String>>,
-}
-
-impl EntryReport {
-    pub(super) fn of(headers: &HeaderMap) -> Self {
-        let crashed = text(headers, "x-ombre-crashed", LONGEST_CRASH);
-        let mut words = crashed.unwrap_or_default().split_whitespace();
-        let crashed_workers = words.next().map_or(0, |it| it.parse().unwrap_or(1));
-        let clusters: Vec<String> = words.map(str::to_owned).collect();
-        Self {
-            routes_by_match: headers
-                .get("x-ombre-routing")
-                .is_some_and(|it| it == "match"),
-            crashed_workers,
-            bypass_clusters: (crashed_workers > 0 && clusters != ["*"]).then_some(clusters),
-        }
+/// What a poll says of its filter entry.
+pub(super) fn entry_report(headers: &HeaderMap) -> EntryReport {
+    let crashed = text(headers, "x-ombre-crashed", LONGEST_CRASH);
+    let mut words = crashed.unwrap_or_default().split_whitespace();
+    let crashed_workers = words.next().map_or(0, |it| it.parse().unwrap_or(1));
+    let clusters: Vec<String> = words.map(str::to_owned).collect();
+    EntryReport {
+        routes_by_match: headers
+            .get("x-ombre-routing")
+            .is_some_and(|it| it == "match"),
+        crashed_workers,
+        bypass_clusters: (crashed_workers > 0 && clusters != ["*"]).then_some(clusters),
     }
 }
 
@@ -81,7 +68,7 @@ impl Envoys {
 
     /// Notes the services that the Envoy of a poll may have.
     pub fn note_scope(&self, headers: &HeaderMap, services: &ServicePatterns) {
-        if let Some(id) = EnvoyId::of(headers)
+        if let Some(id) = identify(headers)
             && let Some(envoy) = self.table.lock().get_mut(&id)
         {
             envoy.scope = (!services.are_all()).then(|| services.clone());
@@ -143,7 +130,7 @@ mod tests {
                 headers.insert("x-ombre-crashed", value.parse().expect("valid"));
             }
             let envoy = Envoy {
-                entry: EntryReport::of(&headers),
+                entry: entry_report(&headers),
                 ..Envoy::named("edge")
             };
             let found = (envoy.entry.crashed_workers, envoy.may_bypass_to("shop_v2"));

@@ -31,6 +31,12 @@ impl FilterRelease {
     }
 }
 
+impl From<FilterRelease> for String {
+    fn from(release: FilterRelease) -> Self {
+        release.0
+    }
+}
+
 #[cfg(any(test, feature = "testing"))]
 impl FilterRelease {
     pub fn earlier() -> Self {

@@ -5,6 +5,7 @@ use std::ops::ControlFlow::{self, Break, Continue};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use ombre_api::envoys::Readable;
 use ombre_plan::document::{Kind, Revision};
 use ombre_store::Freshness;
 use tokio::sync::watch;
@@ -12,7 +13,7 @@ use tokio::time::timeout;
 
 use crate::policies::provisional::FirstPolicy;
 use crate::policies::publish::Publisher;
-use crate::policies::published::{PublishedDocument, Readable};
+use crate::policies::published::PublishedDocument;
 
 /// How long a poll waits. The filter itself gives up after 45 s.
 pub const PATIENCE: Duration = Duration::from_secs(30);

@@ -7,6 +7,7 @@ use axum::http::HeaderMap;
 use ombre_listen::Hangup;
 
 use super::{EnvoyId, Envoys};
+use crate::envoys::identify;
 
 /// A pending poll. Dropping it without [`PendingPoll::answered`] means that the client disconnected.
 pub struct PendingPoll {
@@ -18,7 +19,7 @@ pub struct PendingPoll {
 impl PendingPoll {
     /// Registers a poll that [`Envoys::polled`] has seen. `None` if it has no `node.id`.
     pub fn begin(envoys: &Arc<Envoys>, headers: &HeaderMap) -> Option<Self> {
-        let id = EnvoyId::of(headers)?;
+        let id = identify(headers)?;
         envoys.table.lock().get_mut(&id)?.waiting += 1;
         Some(Self {
             envoys: Arc::clone(envoys),

@@ -5,8 +5,9 @@ use std::time::Instant;
 use axum::http::HeaderMap;
 use ombre_plan::document::Revision;
 
+use super::entry::entry_report;
 use super::envoy_id::{LONGEST_NAME, text};
-use super::{EntryReport, Envoy, FilterRelease, Revisions};
+use super::{Envoy, FilterRelease, Revisions};
 
 const LONGEST_SWITCHES: usize = 1024;
 
@@ -29,7 +30,7 @@ impl Envoy {
         self.workers = header("x-ombre-workers").and_then(|text| text.parse().ok());
         self.rejected = header("x-ombre-rejected").and_then(|text| text.parse().ok());
         self.switches = text(headers, "x-ombre-switches", LONGEST_SWITCHES).map(str::to_owned);
-        self.entry = EntryReport::of(headers);
+        self.entry = entry_report(headers);
         self.release = FilterRelease::of(headers);
         if let Some(instance) = header("x-ombre-predecessor") {
             self.predecessor = Some(instance.to_owned());

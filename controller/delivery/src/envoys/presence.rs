@@ -3,7 +3,7 @@
 
 use std::time::{Duration, Instant};
 
-use ombre_api::views::Presence;
+use ombre_api::envoys::Presence;
 
 use super::Envoy;
 

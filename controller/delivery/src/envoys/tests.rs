@@ -2,11 +2,10 @@ use std::sync::LazyLock;
 use std::time::Duration;
 
 use ombre_xds::message::Flavor;
+use ombre_xds::registry::NodeEntry;
 use ombre_xds::registry::{StageName, StreamStatus};
 use ombre_xds::session::TypeStatus;
 use ombre_xds::snapshot::{self, Type};
-
-use ombre_xds::registry::NodeEntry;
 
 use super::*;
 use crate::policies::published::PublishedDocument;
@@ -340,7 +339,7 @@ fn counts_skip_ended_envoys_and_time_those_behind() {
     poll("silent", "5/6", 61);
     poll("silent for an hour", "5/6", 3600);
     poll("left", "5/6", 16);
-    let left = EnvoyId::of(&headers("left", "")).unwrap();
+    let left = identify(&headers("left", "")).unwrap();
     envoys.waited(&left, false, before(16));
     let behind = |envoys, seconds| Behind {
         envoys,

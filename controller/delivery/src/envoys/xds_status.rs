@@ -1,66 +1,15 @@
 //! The xDS streams of an Envoy, as the API shows them.
 
-use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::time::Instant;
 
 use ombre_api::timestamp;
+use ombre_api::xds::{RefusedVersion, StreamView, TypeView, XdsStatus};
 use ombre_plan::document::FORMAT;
 use ombre_xds::message::Flavor;
 use ombre_xds::registry::{NodeEntry, StreamStatus};
-use serde::{Deserialize, Serialize};
-use utoipa::ToSchema;
 
 use super::{Envoy, EnvoyId, Revisions};
-
-/// The xDS side of an Envoy.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
-pub struct XdsStatus {
-    /// Its `node.cluster`.
-    pub cluster: String,
-    /// Its open streams.
-    pub streams: Vec<StreamView>,
-}
-
-/// An xDS stream.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
-pub struct StreamView {
-    /// `sotw` or `delta`.
-    #[schema(value_type = String)]
-    pub flavor: Cow<'static, str>,
-    /// When it was opened.
-    pub since: String,
-    /// `adding`, `switching`, `removing`, `settled`, or `held` after a refusal.
-    #[schema(value_type = String)]
-    pub stage: Cow<'static, str>,
-    /// Since when it has been in this stage.
-    pub stage_since: String,
-    /// The status of each resource type, by its short name.
-    #[schema(value_type = BTreeMap<String, TypeView>)]
-    pub types: BTreeMap<Cow<'static, str>, TypeView>,
-}
-
-/// The status of one resource type.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
-pub struct TypeView {
-    /// The last accepted version.
-    pub accepted: Option<String>,
-    /// The version that was sent and is not answered yet.
-    pub sent: Option<String>,
-    /// The refused version, until another one can be sent.
-    pub refused: Option<RefusedVersion>,
-}
-
-/// A refused version.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
-pub struct RefusedVersion {
-    /// The version.
-    pub version: String,
-    /// The reason that Envoy gave.
-    pub text: String,
-    /// When it was refused.
-    pub since: Option<String>,
-}
 
 impl Envoy {
     /// An Envoy from the xDS registry. A connected one counts as seen now, because keepalives detect dead
@@ -83,7 +32,7 @@ impl Envoy {
             left: entry.left,
             xds: Some(XdsStatus {
                 cluster: entry.node.cluster().to_owned(),
-                streams: entry.streams.iter().map(StreamView::of).collect(),
+                streams: entry.streams.iter().map(stream_view).collect(),
             }),
             ..Self::new(EnvoyId::named(entry.node.id()), now)
         }
@@ -99,41 +48,31 @@ impl Envoy {
     }
 }
 
-impl XdsStatus {
-    /// Whether it refuses a resource.
-    pub(super) fn refuses(&self) -> bool {
-        let mut types = self.streams.iter().flat_map(|stream| stream.types.values());
-        types.any(|status| status.refused.is_some())
-    }
-}
-
-impl StreamView {
-    fn of(status: &StreamStatus) -> Self {
-        let types = status.types.iter().map(|(kind, (status, since))| {
-            let status = TypeView {
-                accepted: status.accepted.map(|version| version.to_string()),
-                sent: status.in_flight.map(|version| version.to_string()),
-                refused: status
-                    .rejected
-                    .as_ref()
-                    .map(|(version, text)| RefusedVersion {
-                        version: version.to_string(),
-                        text: text.clone(),
-                        since: since.map(timestamp::text_of),
-                    }),
-            };
-            (kind.short().into(), status)
-        });
-        Self {
-            flavor: match status.flavor {
-                Flavor::Sotw => "sotw".into(),
-                Flavor::Delta => "delta".into(),
-            },
-            since: timestamp::text_of(status.opened),
-            stage: status.stage.name().into(),
-            stage_since: timestamp::text_of(status.stage_since),
-            types: types.collect(),
-        }
+fn stream_view(status: &StreamStatus) -> StreamView {
+    let types = status.types.iter().map(|(kind, (status, since))| {
+        let status = TypeView {
+            accepted: status.accepted.map(|version| version.to_string()),
+            sent: status.in_flight.map(|version| version.to_string()),
+            refused: status
+                .rejected
+                .as_ref()
+                .map(|(version, text)| RefusedVersion {
+                    version: version.to_string(),
+                    text: text.clone(),
+                    since: since.map(timestamp::text_of),
+                }),
+        };
+        (kind.short().into(), status)
+    });
+    StreamView {
+        flavor: match status.flavor {
+            Flavor::Sotw => "sotw".into(),
+            Flavor::Delta => "delta".into(),
+        },
+        since: timestamp::text_of(status.opened),
+        stage: status.stage.name().into(),
+        stage_since: timestamp::text_of(status.stage_since),
+        types: types.collect(),
     }
 }
 

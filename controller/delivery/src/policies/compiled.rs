@@ -2,13 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use ombre_language::changes::{Fields, Side};
-use ombre_language::compile::compile;
+use ombre_language::compile::{compile, follow_health};
 use ombre_language::decisions::{self, CandidateDecision, Overrides};
 use ombre_language::experiments::ExperimentSpec;
 use ombre_language::load::{Loaded, SourceFile, load};
-use ombre_language::policy::{Policy, SlotTables};
+use ombre_language::policy::{HealthRecords, Policy, SlotTables};
 use ombre_language::problem::{Problem, Problems};
 use ombre_plan::decisions::{DecisionTable, Diverted};
 use ombre_plan::document::FORMAT;
@@ -19,8 +20,10 @@ use xxhash_rust::xxh64::xxh64;
 
 /// A valid policy, ready to be published.
 pub struct Compiled {
-    /// The validated policy.
-    pub policy: Policy,
+    /// The policy as it was loaded. It never changes.
+    written: Arc<Policy>,
+    /// That policy with the builds that are in its slots.
+    pub policy: Arc<Policy>,
     /// The plan that filters run.
     pub plan: Plan,
     /// Who owns which slots: the next policy is planned from it, so that few units change their group.
@@ -51,21 +54,41 @@ pub struct Deciders {
 impl Compiled {
     /// Compiles a loaded policy. `previous` are the slots of the policy before it.
     pub fn new(loaded: Loaded, previous: &SlotTables) -> Self {
-        Self::planned(loaded.policy, loaded.warnings, previous)
+        Self::planned(Arc::new(loaded.policy), loaded.warnings, previous)
     }
 
     /// The same policy, planned from other slots.
     pub fn replanned(&self, previous: &SlotTables) -> Self {
-        Self::planned(self.policy.clone(), self.warnings.clone(), previous)
+        Self::planned(Arc::clone(&self.written), self.warnings.clone(), previous)
     }
 
-    fn planned(policy: Policy, warnings: Vec<Problem>, previous: &SlotTables) -> Self {
-        let policy = policy.with_builds(previous);
+    /// The same policy with other health records. Only the services whose records differ are compiled again.
+    pub fn with_health(&self, records: &HealthRecords) -> Self {
+        let mut slots = self.slots.clone();
+        slots.health = self.policy.health_records(records);
+        let mut plan = self.plan.clone();
+        follow_health(&mut plan, &self.policy, &slots, |service| {
+            slots.health.get(service) != self.slots.health.get(service)
+        });
+        Self {
+            written: Arc::clone(&self.written),
+            policy: Arc::clone(&self.policy),
+            fingerprint: fingerprint(&plan),
+            experiments: self.policy.experiments(&slots),
+            warnings: self.warnings.clone(),
+            plan,
+            slots,
+        }
+    }
+
+    fn planned(written: Arc<Policy>, warnings: Vec<Problem>, previous: &SlotTables) -> Self {
+        let policy = Arc::new(written.with_builds(previous));
         let slots = policy.slots(previous);
         let plan = compile(&policy, &slots);
         Self {
             fingerprint: fingerprint(&plan),
             experiments: policy.experiments(&slots),
+            written,
             policy,
             plan,
             slots,

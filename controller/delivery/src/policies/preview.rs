@@ -107,7 +107,13 @@ pub fn preview_with_hosts(
     let after = Compiled::new(loaded, &in_force.compiled.slots);
     let mut fleet = Fleet::restore(in_force.releases.clone());
     let outside = in_force.overrides.outside(now);
-    follow(&mut fleet, in_force.compiled, outside, now);
+    follow(
+        &mut fleet,
+        in_force.compiled,
+        &KnownHosts::default(),
+        outside,
+        now,
+    );
     let before = fleet.clone();
     let decided_before = decide(&before, in_force.compiled, &in_force.overrides, now);
     Problems::none_of(
@@ -117,9 +123,7 @@ pub fn preview_with_hosts(
     )?;
     Problems::none_of(after.policy.check_interventions(&in_force.compiled.slots))?;
     Problems::none_of(after.policy.check_slots(&in_force.compiled.slots))?;
-    let specs = after.policy.releases();
-    fleet.know_hosts(hosts.of(&after.policy, &specs));
-    let reconciled = follow(&mut fleet, &after, outside, now);
+    let reconciled = follow(&mut fleet, &after, hosts, outside, now);
     let decided_after = decide(&fleet, &after, &in_force.overrides, now);
     let releases = release::changes(&before, &fleet, &reconciled);
     let fields = [in_force.files, &files].map(|files| StoredFiles(files).fields());
@@ -206,19 +210,33 @@ pub(super) fn decisions_under(
 ) -> DecisionTable {
     let mut fleet = Fleet::restore(in_force.releases.clone());
     for compiled in [in_force.compiled, after] {
-        follow(&mut fleet, compiled, in_force.overrides.outside(now), now);
+        follow(
+            &mut fleet,
+            compiled,
+            &KnownHosts::default(),
+            in_force.overrides.outside(now),
+            now,
+        );
     }
     decide(&fleet, after, &in_force.overrides, now)
 }
 
 /// Lets the releases follow a policy, as the release loop does.
-fn follow(fleet: &mut Fleet, compiled: &Compiled, outside: Outside, now: Moment) -> Reconciled {
+fn follow(
+    fleet: &mut Fleet,
+    compiled: &Compiled,
+    hosts: &KnownHosts,
+    outside: Outside,
+    now: Moment,
+) -> Reconciled {
     let circumstances = Circumstances {
         now,
         outside,
         ..Circumstances::default()
     };
-    let reconciled = fleet.reconcile(&compiled.policy.releases(), &circumstances);
+    let mut desired = compiled.policy.desired(&compiled.slots);
+    desired.hosts = hosts.of(&compiled.policy, &desired.specs);
+    let reconciled = fleet.reconcile(&desired, &circumstances);
     for proposal in &reconciled.proposals {
         // The controller has not restarted.
         if proposal.event != Some(Event::Restarted) {

@@ -6,12 +6,10 @@ use std::time::Instant;
 
 use axum::body::Bytes;
 use ombre_plan::decisions::DecisionTable;
-use ombre_plan::document::{FORMAT, Kind, Revision, open, seal};
+use ombre_plan::document::{Kind, Revision, open, seal};
 use ombre_plan::plan::{Plan, slot_note};
 use parking_lot::Mutex;
-use serde::Serialize;
 use tokio::sync::watch;
-use utoipa::ToSchema;
 
 /// The number of publication times that are remembered. An Envoy that is further behind counts as behind
 /// since the oldest of them.
@@ -32,26 +30,6 @@ pub(crate) struct SealedPair {
     pub policy: PublishedDocument,
     /// The decisions alone.
     pub decisions: PublishedDocument,
-}
-
-/// What a filter can read of what is published.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, ToSchema)]
-#[serde(rename_all = "snake_case")]
-pub enum Readable {
-    /// Policies and decisions.
-    All,
-    /// Neither. It has another document format, and goes on with what it has.
-    Nothing,
-}
-
-impl Readable {
-    /// By the format that a filter has stated.
-    pub const fn of(format: Option<u8>) -> Self {
-        match format {
-            Some(FORMAT) | None => Self::All,
-            Some(_) => Self::Nothing,
-        }
-    }
 }
 
 /// The current documents. `None` before the first valid policy.

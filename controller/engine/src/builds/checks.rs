@@ -10,8 +10,8 @@ use ombre_release::jobs::Kind;
 use ombre_release::machine::{HostStatus, Ramp, Release};
 use ombre_status::builds as sentences;
 
+use super::Jobs;
 use super::request::{AuthorizedRequest, BuildError, Intent};
-use crate::Engine;
 
 /// The most Envoys that an error names.
 const MOST_NAMED: usize = 5;
@@ -22,7 +22,7 @@ const TAKEOVER: Millis = Millis::from_secs(30);
 /// A slot gets no users while its store is further behind the sync log.
 const SYNC_LAG: Millis = Millis::from_secs(5);
 
-impl Engine {
+impl Jobs<'_> {
     /// Checks a command that the slots allow against the Envoys, the overrides and the release group.
     pub(super) fn check_build(
         &self,
@@ -243,7 +243,7 @@ impl Engine {
     fn check_home(&self, service: &str, slots: &Slots) -> Result<(), BuildError> {
         if !slots.is_away() {
             Ok(())
-        } else if slots.can_undo() && self.jobs.is_expected_home(service, slots, self.now())
+        } else if slots.can_undo() && self.runners.is_expected_home(service, slots, self.now())
             || slots.job_table().is_regrouping(self.now())
         {
             Err(BuildError::Homecoming(slots.names().stable))
@@ -365,10 +365,6 @@ impl Engine {
         later.map_or(Ok(()), |(name, _)| {
             Err(BuildError::PeerAhead(name.to_owned()))
         })
-    }
-
-    pub fn release(&self, service: &str) -> Option<&Release> {
-        Some(&self.fleet.member(service)?.release)
     }
 }
 

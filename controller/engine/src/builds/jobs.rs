@@ -132,7 +132,7 @@ impl Engine {
             reason,
         } = request;
         self.reconcile().await;
-        let (_, slots) = self.slots(service)?;
+        let (_, slots) = self.jobs().slots(service)?;
         let event = Event::Cancel {
             build: build.as_deref(),
             by: actor,
@@ -160,7 +160,7 @@ impl Engine {
         request: &AuthorizedRequest,
         event: Event<'_>,
     ) -> Result<(), BuildError> {
-        let (_, slots) = self.slots(&request.service)?;
+        let (_, slots) = self.jobs().slots(&request.service)?;
         let step = self.step_jobs(&request.service, &slots, event);
         self.carry_out_step(request, &step).await?;
         step.halt()
@@ -169,14 +169,14 @@ impl Engine {
 
     pub(super) fn step_jobs(&mut self, service: &str, slots: &Slots, event: Event<'_>) -> JobStep {
         let now = self.now();
-        self.jobs.heartbeats.observe(now);
+        self.runners.heartbeats.observe(now);
         let mut facts = slots.job_facts(
             self.release(service),
             &self.handle.signals(service),
-            self.jobs.heartbeats.liveness(service),
+            self.runners.heartbeats.liveness(service),
         );
         if let Some(member) = self.fleet.member(service) {
-            facts.takeover = self.takeover(service, member, slots);
+            facts.takeover = self.jobs().takeover(service, member, slots);
             facts.is_in_group = member.spec.rules.group.is_some();
         }
         let mut table = slots.job_table().into_owned();
@@ -209,7 +209,7 @@ impl Engine {
         step: &JobStep,
         by: (&str, &str),
     ) -> Result<(), BuildError> {
-        let (compiled, slots) = self.slots(service)?;
+        let (compiled, slots) = self.jobs().slots(service)?;
         let change = step.change((service, &slots), Some(by));
         let changes = change.map(|change| (service.to_owned(), change));
         self.publish_builds(compiled, changes.into_iter().collect())

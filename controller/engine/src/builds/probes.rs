@@ -10,7 +10,7 @@ use ombre_status::builds as sentences;
 use ombre_store::NewEntry;
 use tracing::warn;
 
-use super::{AuthorizedRequest, BuildError, Intent};
+use super::{AuthorizedRequest, BuildError, Intent, Jobs};
 use crate::{Engine, Handle};
 
 /// A canary that is unreachable for less than this has only restarted.
@@ -29,71 +29,13 @@ impl Handle {
     }
 }
 
-impl Engine {
-    pub(crate) fn hear_signals(&self, reported: Option<&Reported>) {
-        let Some(compiled) = self.compiled() else {
-            return;
-        };
-        let is_complete = reported.is_some_and(Reported::is_current);
-        let mut all = self.handle.signals.write();
-        for service in compiled.slots.builds.keys() {
-            let heard = reported.into_iter().flat_map(|it| it.signals(service));
-            let signals = all.entry(service.clone()).or_default();
-            signals.observe(heard, is_complete, self.now());
-            signals.observe_envoys(
-                reported
-                    .into_iter()
-                    .flat_map(|it| it.signals_by_envoy(service)),
-            );
-        }
-    }
-
-    pub(crate) async fn act_on_signals(&mut self) {
-        let Some(compiled) = self.compiled() else {
-            return;
-        };
-        let changes = compiled.slots.builds.iter().filter_map(|(service, slots)| {
-            let change = self
-                .evacuation(service, slots)
-                .or_else(|| Some((self.move_pages(service, slots)?, None)))
-                .or_else(|| {
-                    Some((
-                        slots.with_shown_build(self.handle.signals.read().get(service)?)?,
-                        None,
-                    ))
-                });
-            Some((service.clone(), change?))
-        });
-        let changes = changes.collect();
-        self.update_builds(compiled, changes).await;
-    }
-
+impl Jobs<'_> {
     fn move_pages(&self, service: &str, slots: &Slots) -> Option<Slots> {
         let (member, now) = (self.fleet.member(service)?, self.now());
         let has_pinned = self.handle.signals(service).has_pinned_during(member);
         slots
             .following_outage(member, now)
             .or_else(|| has_pinned.then(|| slots.with_more_moved_pages(member, now))?)
-    }
-
-    /// Users who have returned early go back to the canary if home is not ready after its deployment. The usual return
-    /// then decides.
-    pub(super) async fn leave_unready_home(
-        &mut self,
-        request: &AuthorizedRequest,
-    ) -> Result<(), BuildError> {
-        let (_, slots) = self.slots(&request.service)?;
-        let signals = self.handle.signals(&request.service);
-        let is_unready =
-            |(probing, _)| signals.readiness(&probing, slots.deployed()) == Readiness::Unready;
-        if request.intent == Intent::Attended
-            && slots.is_home_early()
-            && slots.probe().is_some_and(is_unready)
-        {
-            self.store_slots(&request.service, slots.crossed_over(self.now()))
-                .await?;
-        }
-        Ok(())
     }
 
     /// Probes both slots while the canary fails most requests. A canary that answers may share its fault with home, so it
@@ -153,5 +95,66 @@ impl Engine {
             ..BuildDetail::default()
         };
         Some((slots.evacuated(now), Some(detail.added_to(alert))))
+    }
+}
+
+impl Engine {
+    pub(crate) fn hear_signals(&self, reported: Option<&Reported>) {
+        let Some(compiled) = self.compiled() else {
+            return;
+        };
+        let is_complete = reported.is_some_and(Reported::is_current);
+        let mut all = self.handle.signals.write();
+        for service in compiled.slots.builds.keys() {
+            let heard = reported.into_iter().flat_map(|it| it.signals(service));
+            let signals = all.entry(service.clone()).or_default();
+            signals.observe(heard, is_complete, self.now());
+            signals.observe_envoys(
+                reported
+                    .into_iter()
+                    .flat_map(|it| it.signals_by_envoy(service)),
+            );
+        }
+    }
+
+    pub(crate) async fn act_on_signals(&mut self) {
+        let Some(compiled) = self.compiled() else {
+            return;
+        };
+        let changes = compiled.slots.builds.iter().filter_map(|(service, slots)| {
+            let change = self
+                .jobs()
+                .evacuation(service, slots)
+                .or_else(|| Some((self.jobs().move_pages(service, slots)?, None)))
+                .or_else(|| {
+                    Some((
+                        slots.with_shown_build(self.handle.signals.read().get(service)?)?,
+                        None,
+                    ))
+                });
+            Some((service.clone(), change?))
+        });
+        let changes = changes.collect();
+        self.update_builds(compiled, changes).await;
+    }
+
+    /// Users who have returned early go back to the canary if home is not ready after its deployment. The usual return
+    /// then decides.
+    pub(super) async fn leave_unready_home(
+        &mut self,
+        request: &AuthorizedRequest,
+    ) -> Result<(), BuildError> {
+        let (_, slots) = self.jobs().slots(&request.service)?;
+        let signals = self.handle.signals(&request.service);
+        let is_unready =
+            |(probing, _)| signals.readiness(&probing, slots.deployed()) == Readiness::Unready;
+        if request.intent == Intent::Attended
+            && slots.is_home_early()
+            && slots.probe().is_some_and(is_unready)
+        {
+            self.store_slots(&request.service, slots.crossed_over(self.now()))
+                .await?;
+        }
+        Ok(())
     }
 }

@@ -6,70 +6,10 @@ use ombre_release::duration::{Millis, Moment};
 use ombre_status::history_entries::final_verdict;
 use tracing::warn;
 
-use super::{Changes, sentences};
+use super::{Changes, Jobs, sentences};
 use crate::Engine;
 
-impl Engine {
-    /// Makes the builds stable whose watch is over, and that were promoted at least this long ago. Those of a group become
-    /// stable together. Slots that Envoys know better are recovered instead.
-    pub(crate) async fn finish_builds(&mut self, ago: Millis) {
-        let Some(compiled) = self.compiled() else {
-            return;
-        };
-        let now = self.now();
-        self.note_overrides(now);
-        let outside = self.outside(self.blackout().as_ref());
-        // A rollback, retry or admission that the slots have yet to record.
-        let pending = |service: &str| {
-            let member = self.fleet.member(service)?;
-            let slots = compiled.slots.builds.get(service)?;
-            slots
-                .following(&member.release, now)
-                .map(|slots| super::awaiting_admission(&compiled, service, slots))
-                .or_else(|| slots.admitted(member, outside, now))
-        };
-        let promoted = |service: &str| {
-            let member = self.fleet.member(service)?;
-            let slots = compiled
-                .slots
-                .builds
-                .get(service)?
-                .promoted(&member.release, now)?;
-            let is_shown = now.since(self.runtimes.get(service)?.metrics.moved) >= ago;
-            let is_watched = member.watch_left(now, outside.blackout).is_none();
-            (is_shown && is_watched && self.swap_obstacle(service).is_none()).then_some(slots)
-        };
-        let followed = compiled.slots.builds.keys().filter_map(|service| {
-            if let Some(slots) = pending(service) {
-                return Some((service.clone(), (slots, None)));
-            }
-            let slots = promoted(service)?;
-            let mut peers = self.fleet.peers(service);
-            // An undo takes along only the members that swapped in the same pass.
-            let swaps = |name| pending(name).is_none() && promoted(name).is_some();
-            let is_group_done = peers.all(|(name, peer)| peer.release.has_ended() || swaps(name));
-            let entry = sentences::stabilized(&slots, self.final_verdict(service), now);
-            is_group_done.then(|| (service.clone(), (slots, Some(entry))))
-        });
-        let mut changes = if self.is_starting() {
-            Changes::new()
-        } else {
-            followed.collect()
-        };
-        for note in self.publisher.newer_notes() {
-            let slots = compiled.policy.slots_of(&note.service, &compiled.slots);
-            if let Some(slots) = slots.and_then(|slots| slots.recovered(&note, now)) {
-                let text = sentences::recovered(&note.service, &slots);
-                warn!(service = note.service, "{text}");
-                changes.insert(
-                    note.service,
-                    (slots, Some(sentences::alert("state_lost", &text, now))),
-                );
-            }
-        }
-        self.update_builds(compiled, changes).await;
-    }
-
+impl Jobs<'_> {
     /// What was seen of a service's candidate.
     pub(super) fn final_verdict(&self, service: &str) -> Option<FinalVerdict> {
         final_verdict(
@@ -111,11 +51,74 @@ impl Engine {
             .find(|slot| own.degraded.contains_key(*slot) || is_frozen(*slot))
             .cloned()
     }
+}
+
+impl Engine {
+    /// Makes the builds stable whose watch is over, and that were promoted at least this long ago. Those of a group become
+    /// stable together. Slots that Envoys know better are recovered instead.
+    pub(crate) async fn finish_builds(&mut self, ago: Millis) {
+        let Some(compiled) = self.compiled() else {
+            return;
+        };
+        let now = self.now();
+        self.note_overrides(now);
+        let outside = self.outside(self.blackout().as_ref());
+        // A rollback, retry or admission that the slots have yet to record.
+        let pending = |service: &str| {
+            let member = self.fleet.member(service)?;
+            let slots = compiled.slots.builds.get(service)?;
+            slots
+                .following(&member.release, now)
+                .map(|slots| super::change::awaiting_admission(&compiled, service, slots))
+                .or_else(|| slots.admitted(member, outside, now))
+        };
+        let promoted = |service: &str| {
+            let member = self.fleet.member(service)?;
+            let slots = compiled
+                .slots
+                .builds
+                .get(service)?
+                .promoted(&member.release, now)?;
+            let is_shown = now.since(self.runtimes.get(service)?.metrics.moved) >= ago;
+            let is_watched = member.watch_left(now, outside.blackout).is_none();
+            (is_shown && is_watched && self.jobs().swap_obstacle(service).is_none())
+                .then_some(slots)
+        };
+        let followed = compiled.slots.builds.keys().filter_map(|service| {
+            if let Some(slots) = pending(service) {
+                return Some((service.clone(), (slots, None)));
+            }
+            let slots = promoted(service)?;
+            let mut peers = self.fleet.peers(service);
+            // An undo takes along only the members that swapped in the same pass.
+            let swaps = |name| pending(name).is_none() && promoted(name).is_some();
+            let is_group_done = peers.all(|(name, peer)| peer.release.has_ended() || swaps(name));
+            let entry = sentences::stabilized(&slots, self.jobs().final_verdict(service), now);
+            is_group_done.then(|| (service.clone(), (slots, Some(entry))))
+        });
+        let mut changes = if self.jobs().is_starting() {
+            Changes::new()
+        } else {
+            followed.collect()
+        };
+        for note in self.publisher.newer_notes() {
+            let slots = compiled.policy.slots_of(&note.service, &compiled.slots);
+            if let Some(slots) = slots.and_then(|slots| slots.recovered(&note, now)) {
+                let text = sentences::recovered(&note.service, &slots);
+                warn!(service = note.service, "{text}");
+                changes.insert(
+                    note.service,
+                    (slots, Some(sentences::alert("state_lost", &text, now))),
+                );
+            }
+        }
+        self.update_builds(compiled, changes).await;
+    }
 
     fn note_overrides(&mut self, now: Moment) {
         let promoted = self.fleet.members().filter(|(_, it)| it.release.promoted);
         for (service, _) in promoted {
-            if self.overridden_slot(service).is_some()
+            if self.jobs().overridden_slot(service).is_some()
                 && let Some(runtime) = self.runtimes.get_mut(service)
             {
                 runtime.overridden = now;

@@ -8,10 +8,10 @@ use ombre_release::machine::Release;
 use ombre_status::roll as sentences;
 use tracing::warn;
 
-use super::{AuthorizedCancel, AuthorizedRequest, BuildError, Intent};
+use super::{AuthorizedCancel, AuthorizedRequest, BuildError, Intent, Jobs};
 use crate::Engine;
 
-impl Engine {
+impl Jobs<'_> {
     /// The slots after a command that begins, resumes or ends a roll. `None` if the command concerns the canary.
     pub(super) fn roll(
         &self,
@@ -50,25 +50,6 @@ impl Engine {
         })
     }
 
-    /// Frees the canary for a hotfix, if the roll of its build has died.
-    pub(super) async fn preempt_roll(
-        &mut self,
-        signed: &AuthorizedRequest,
-    ) -> Result<(), BuildError> {
-        let (service, now) = (&signed.service, self.now());
-        let (_, slots) = self.slots(service)?;
-        let rolled = slots.roll_state(None).map(|(_, build)| build);
-        let is_hotfix = signed.options.is_urgent
-            && matches!(signed.intent, Intent::Lease | Intent::Plain)
-            && matches!(&signed.request.command, BuildCommand::Reserve { build: Some(build) } if Some(&**build) != rolled)
-            && signed.is_new(&slots)
-            && !slots.job_table().is_regrouping(now);
-        match slots.preempting_roll(now).filter(|_| is_hotfix) {
-            Some(after) => self.store_slots(service, after).await,
-            None => Ok(()),
-        }
-    }
-
     /// Home is no reference for another build while it may run two. Only a hotfix puts up with that, or cuts the watch short.
     pub(super) fn check_roll_is_over(
         &self,
@@ -100,10 +81,31 @@ impl Engine {
             service, slots, build,
         )))
     }
+}
+
+impl Engine {
+    /// Frees the canary for a hotfix, if the roll of its build has died.
+    pub(super) async fn preempt_roll(
+        &mut self,
+        signed: &AuthorizedRequest,
+    ) -> Result<(), BuildError> {
+        let (service, now) = (&signed.service, self.now());
+        let (_, slots) = self.jobs().slots(service)?;
+        let rolled = slots.roll_state(None).map(|(_, build)| build);
+        let is_hotfix = signed.options.is_urgent
+            && matches!(signed.intent, Intent::Lease | Intent::Plain)
+            && matches!(&signed.request.command, BuildCommand::Reserve { build: Some(build) } if Some(&**build) != rolled)
+            && signed.is_new(&slots)
+            && !slots.job_table().is_regrouping(now);
+        match slots.preempting_roll(now).filter(|_| is_hotfix) {
+            Some(after) => self.store_slots(service, after).await,
+            None => Ok(()),
+        }
+    }
 
     /// An operator who rolls a build back does not want it on more hosts.
     pub(crate) async fn stop_roll(&mut self, service: &str, by: (&str, &str)) {
-        let Ok((_, slots)) = self.slots(service) else {
+        let Ok((_, slots)) = self.jobs().slots(service) else {
             return;
         };
         let job = slots.job_table().holder().cloned();

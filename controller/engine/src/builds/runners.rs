@@ -10,7 +10,7 @@ use ombre_release::jobs::{Heartbeats, LEASE};
 
 use super::AuthorizedRequest;
 
-pub(crate) struct Jobs {
+pub(crate) struct Runners {
     pub(crate) heartbeats: Heartbeats,
     /// By service, the job that SIGTERM has ended, until it is known where its users are better off.
     pub(super) terminated: BTreeMap<String, AuthorizedRequest>,
@@ -18,7 +18,7 @@ pub(crate) struct Jobs {
     smoke_revisions: BTreeMap<String, (TokenHash, Option<Revision>)>,
 }
 
-impl Jobs {
+impl Runners {
     pub(crate) fn new(now: Moment) -> Self {
         Self {
             heartbeats: Heartbeats::new(now),

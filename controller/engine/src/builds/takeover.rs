@@ -10,11 +10,11 @@ use ombre_status::builds::{Commanded, alert, commanded};
 use ombre_status::jobs as sentences;
 use ombre_store::NewEntry;
 
-use super::{AuthorizedRequest, BuildError, Intent};
+use super::{AuthorizedRequest, BuildError, Intent, Jobs};
 use crate::Engine;
 use crate::release_log::Dismissal;
 
-impl Engine {
+impl Jobs<'_> {
     /// Which job may ask for a candidate's rollback. That takes its whole group along.
     pub(super) fn takeover(&self, service: &str, own: &Member, slots: &Slots) -> Takeover {
         let running = self
@@ -23,12 +23,24 @@ impl Engine {
             .filter(|(_, peer)| !peer.release.is_out());
         let of_peers = running.map(|(name, peer)| {
             let slots = self.slots(name).ok().map(|(_, slots)| slots);
-            let orphaned = slots.as_ref().filter(|it| self.jobs.is_orphaned(name, it));
+            let orphaned = slots
+                .as_ref()
+                .filter(|it| self.runners.is_orphaned(name, it));
             takeover_of(peer, orphaned)
         });
         of_peers.fold(takeover_of(own, Some(slots)), Takeover::min)
     }
 
+    /// An override would pass to another build, and with a sync log the other slot may lack writes.
+    pub(super) fn may_swap(&self, service: &str) -> bool {
+        let spec = self
+            .compiled
+            .and_then(|it| it.policy.planned_release_of(service));
+        spec.is_some_and(|it| !it.rules.sync_log) && self.overridden_slot(service).is_none()
+    }
+}
+
+impl Engine {
     /// Takes the canary from a candidate. The job asks again until that is decided.
     pub(super) async fn take_over(
         &mut self,
@@ -67,12 +79,12 @@ impl Engine {
         if !self.fleet.member(service).is_some_and(keeps_users) {
             return Ok(());
         }
-        let (_, slots) = self.slots(service)?;
+        let (_, slots) = self.jobs().slots(service)?;
         if cause == RollbackCause::Abandoned {
             let text = sentences::not_taken_over(service, &slots, self.release(service), build);
             return self.dismiss(request, &slots, text).await;
         }
-        if !self.may_swap(service) {
+        if !self.jobs().may_swap(service) {
             return Ok(());
         }
         let entry = alert("stable_failed", &sentences::yielded(&slots, build), now);
@@ -84,7 +96,7 @@ impl Engine {
         &mut self,
         request: &AuthorizedRequest,
     ) -> Result<(), BuildError> {
-        let (_, slots) = self.slots(&request.service)?;
+        let (_, slots) = self.jobs().slots(&request.service)?;
         let build = request.request.command.build();
         let is_running = !slots.is_return()
             && slots
@@ -112,7 +124,7 @@ impl Engine {
         request: &AuthorizedRequest,
     ) -> Result<(), BuildError> {
         let (service, now) = (&request.service, self.now());
-        let (compiled, slots) = self.slots(service)?;
+        let (compiled, slots) = self.jobs().slots(service)?;
         let is_hotfix =
             request.intent == Intent::Lease && request.options.is_urgent && request.is_new(&slots);
         let is_due = is_hotfix
@@ -120,12 +132,12 @@ impl Engine {
             && slots.is_away()
             && slots.usage == Usage::Previous
             && !(slots.is_spare_failing(now)
-                || self.jobs.is_expected_home(service, &slots, self.now()))
+                || self.runners.is_expected_home(service, &slots, self.now()))
             && slots
                 .after(&request.request, self.release(service), now)
                 .is_ok_and(|it| it.is_some())
             && super::moved_with(&compiled, service).is_empty()
-            && self.may_swap(service);
+            && self.jobs().may_swap(service);
         if !is_due {
             return Ok(());
         }
@@ -146,7 +158,7 @@ impl Engine {
         request: &AuthorizedRequest,
     ) -> Result<(), BuildError> {
         let (service, owner) = (&request.service, &request.request.owner);
-        let (_, slots) = self.slots(service)?;
+        let (_, slots) = self.jobs().slots(service)?;
         let table = slots.job_table();
         let waiting = table
             .active()
@@ -188,21 +200,13 @@ impl Engine {
         Err(BuildError::NeedsOperator(text))
     }
 
-    /// An override would pass to another build, and with a sync log the other slot may lack writes.
-    pub(super) fn may_swap(&self, service: &str) -> bool {
-        let spec = self
-            .compiled()
-            .and_then(|it| it.policy.planned_release_of(service));
-        spec.is_some_and(|it| !it.rules.sync_log) && self.overridden_slot(service).is_none()
-    }
-
     async fn swap_slots(
         &mut self,
         service: &str,
         after: Slots,
         entry: NewEntry,
     ) -> Result<(), BuildError> {
-        let (compiled, _) = self.slots(service)?;
+        let (compiled, _) = self.jobs().slots(service)?;
         self.publish_builds(
             compiled,
             [(service.to_owned(), (after, Some(entry)))].into(),

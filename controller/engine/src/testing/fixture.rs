@@ -15,6 +15,7 @@ use ombre_plan::document::{Kind, Revision};
 use ombre_release::builds::{BuildCommand, BuildRequest};
 use ombre_release::duration::{Millis, Moment};
 use ombre_release::fleet::Member;
+use ombre_release::guardrail::Reading;
 use ombre_release::machine::{Command, CommandRequest, Expected};
 use ombre_runtime::clock::Clock;
 use ombre_runtime::clock::hand::Hand;
@@ -154,6 +155,11 @@ impl Fixture {
         self.engine.command(service, request).await
     }
 
+    /// Follows the policy that was published last.
+    pub async fn reconcile(&mut self) {
+        self.engine.reconcile().await;
+    }
+
     /// Lets time pass.
     pub fn pass(&self, span: Millis) {
         self.engine.clock.pass(span);
@@ -223,11 +229,22 @@ impl Fixture {
         while engine.sync_logs.is_applying() {
             sleep(Duration::from_millis(1)).await;
         }
+        engine.gates.await_answers().await;
         while let Ok(message) = engine.inbox.try_recv() {
             engine.receive(message).await;
         }
-        engine.jobs.heartbeats.observe(engine.now());
+        engine.runners.heartbeats.observe(engine.now());
         pause
+    }
+
+    /// Gives the next tick the value of a guardrail.
+    pub fn read_guardrail(&self, service: &str, name: &str, value: f64) {
+        let reading = Reading {
+            at: self.engine.now(),
+            value: Some(value),
+            stable: None,
+        };
+        self.engine.guardrails.supply(service, name, reading);
     }
 
     /// What `GET /v1/services/{service}/builds` tells a runner.

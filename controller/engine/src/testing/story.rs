@@ -2,6 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use ombre_api::findings::HoldView;
+use ombre_api::messages::Running;
+use ombre_api::records::Backlog;
+use ombre_api::services::ServiceDetail;
+use ombre_api::stages::Stages;
 use ombre_delivery::testing::{compiled_of, text};
 use ombre_release::duration::{Millis, Moment};
 use ombre_release::fleet::{Circumstances, Fleet, Member, ReleaseSamples, Tick};
@@ -10,7 +15,7 @@ use ombre_release::machine::{
 };
 use ombre_release::samples::{Bin, Counts, Ending, Outcomes, Row, Sample};
 use ombre_status::surroundings::Surroundings;
-use ombre_status::{self as sentences, HoldView, LastMove, MoveContext, history_entries};
+use ombre_status::{self as sentences, LastMove, MoveContext, history_entries};
 use ombre_store::OverrideEntry;
 use strum::VariantArray;
 
@@ -42,7 +47,7 @@ impl Story {
     /// The release of v2 under this policy.
     pub fn of(policy: &str) -> Self {
         let compiled = compiled_of(policy);
-        let specs = compiled.policy.releases();
+        let desired = compiled.policy.desired(&compiled.slots);
         let mut story = Self {
             fleet: Fleet::default(),
             now: BEGUN,
@@ -53,11 +58,8 @@ impl Story {
         };
         let proposals = story
             .fleet
-            .reconcile(&specs, &story.circumstances())
+            .reconcile(&desired, &story.circumstances())
             .proposals;
-        story
-            .fleet
-            .know_terms(|name| compiled.policy.terms_of(name));
         story.tell(proposals);
         story
     }
@@ -170,6 +172,19 @@ impl Story {
             guardrail_problems: None,
         };
         ServiceView::of("shop", &member, &runtime, &around)
+    }
+
+    /// The same as `GET /v1/services/shop` returns it.
+    pub fn detail(&self, change: impl FnOnce(&mut Release)) -> ServiceDetail {
+        ServiceDetail {
+            release: self.view(change).into_api(Running::default()).unwrap(),
+            details: Vec::new(),
+            sync_log: Backlog::default(),
+            audiences: Vec::new(),
+            ramp: None,
+            stages: Stages::default(),
+            has_sync_log: false,
+        }
     }
 
     /// Every hold there is.

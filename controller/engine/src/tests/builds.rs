@@ -50,7 +50,7 @@ impl Fixture {
         self.pass(Millis::new(span.get() - observed * 1000));
         for _ in 0..observed {
             self.pass(Millis::from_secs(1));
-            self.engine.jobs.heartbeats.observe(self.engine.now());
+            self.engine.runners.heartbeats.observe(self.engine.now());
         }
     }
 

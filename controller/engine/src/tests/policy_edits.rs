@@ -358,7 +358,8 @@ async fn pending_edit_names_its_cause() {
         fixture.edit(&release("v2", weight, "degrade: {}"));
         fixture.tick().await;
     }
-    let view = serde_json::to_string(&fixture.view()).unwrap();
+    let view =
+        serde_json::to_string(&fixture.view().into_api(Default::default()).unwrap()).unwrap();
     assert!(
         view.contains("because the analysis controls its weight"),
         "{view}"

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use ombre_api::sources::SourceStatus;
 use ombre_release::duration::Moment;
 use ombre_runtime::clock::Clock;
 use reqwest::{Client, Url};
@@ -12,7 +13,6 @@ use tokio::time::{Instant, timeout_at};
 use super::envoy_stats;
 use super::promql::{AnswerError, PromqlClient};
 use super::scrape::{EnvoyScrape, ScrapeRequest, SourceScrapes};
-use crate::source::SourceStatus;
 
 /// Why a source did not answer.
 #[derive(Debug, thiserror::Error)]

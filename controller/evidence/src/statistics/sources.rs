@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use ombre_api::sources::{SourceKind, SourceStatus};
 use ombre_delivery::envoys::Envoys;
 use ombre_runtime::clock::Clock;
 use ombre_runtime::http_clients::Clients;
@@ -18,7 +19,6 @@ use super::promql::PromqlClient;
 use super::pushed::PushedStatistics;
 use super::scrape::{Reading, ScrapeRequest, Scrapes, TargetId};
 use crate::prometheus::Prometheus;
-use crate::source::{SourceKind, SourceStatus};
 use crate::unseen::SeenEnvoys;
 
 #[derive(Debug, Default)]

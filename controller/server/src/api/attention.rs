@@ -7,11 +7,11 @@ mod traffic;
 
 use ombre_access::Principal;
 pub(super) use ombre_api::messages::Attention;
+use ombre_api::sources::SourceKind;
 use ombre_api::timestamp;
 use ombre_delivery::envoys::route_versions::RouteVersions;
 use ombre_delivery::policies::publish::{ActivePolicy, RejectedFile};
 use ombre_engine::ReleaseSnapshot;
-use ombre_evidence::source::SourceKind;
 use ombre_kubernetes::names::DOCUMENTS;
 use ombre_language::decisions::Lane;
 use ombre_language::policy::SyncTarget;
@@ -23,11 +23,11 @@ use strum::VariantArray;
 use super::App;
 use super::auth::scoped::Scoped;
 use super::auth::scoped::service_of;
-use super::envoy_views::EnvoyView;
+use super::envoy_views::ComparedEnvoy;
 pub(super) use traffic::ServiceRequests;
 
 /// Everything that needs a person, the most urgent first.
-pub(super) fn all(app: &App, principal: &Principal, envoys: &[EnvoyView]) -> Vec<Attention> {
+pub(super) fn all(app: &App, principal: &Principal, envoys: &[ComparedEnvoy]) -> Vec<Attention> {
     let (status, snapshot) = (app.publisher.status(), app.releases.snapshot());
     let stores = StoreKind::VARIANTS
         .iter()
@@ -167,7 +167,11 @@ fn skipped(
     let policy = &active.compiled.policy;
     let requests = ServiceRequests::new(policy, snapshot);
     let route_versions = RouteVersions::of(&app.envoys);
-    let traffic = policy.switched_traffic(&active.decided.decisions, route_versions.common());
+    let traffic = policy.switched_traffic(
+        &active.decided.decisions,
+        &active.compiled.slots.health,
+        route_versions.common(),
+    );
     // With audiences, the shares do not say how many requests a version should get.
     let traffic = traffic
         .zip(policy.audiences())

@@ -12,9 +12,10 @@ use axum::{Extension, Json};
 use ombre_access::Principal;
 use ombre_api::builds::{BuildCommandRequest, BuildsStatus, SlotsView};
 use ombre_api::error::ErrorCode;
+use ombre_api::messages::Running;
 use ombre_delivery::envoys::{AppliedDecisions, Presence};
 use ombre_delivery::policies::compiled::Compiled;
-use ombre_engine::{BuildError, Intent, ReleaseSnapshot, Running, Wait, behind, moved_with};
+use ombre_engine::{BuildError, Intent, ReleaseSnapshot, Wait, behind, moved_with};
 use ombre_status::slots::{builds_status, slots_need, slots_view};
 
 use super::audit::record_unstored;
@@ -138,7 +139,12 @@ async fn view(app: &App, principal: &Principal, name: &str) -> Result<BuildsStat
     status.bypasses = app.configurations.bypasses(&active.compiled.policy, name);
     status.release_seconds = release_time.map(|it| it.get() / 1000);
 
-    let has_failed_over = active.compiled.policy.terms_of(name).has_stable_failed_over;
+    let health = &active.compiled.slots.health;
+    let has_failed_over = active
+        .compiled
+        .policy
+        .front_failover(name, health)
+        .is_some();
     if let Some(roll) = status.roll.as_mut().filter(|_| has_failed_over) {
         roll.text += ". Meanwhile its clients fail over to another version";
     }

@@ -34,7 +34,7 @@ pub(super) fn all(active: &ActivePolicy, principal: &Principal) -> Vec<ChainServ
     }
     let services = policy
         .services()
-        .zip(policy.switched_traffic(decisions, None));
+        .zip(policy.traffic(decisions, &active.compiled.slots.health));
     let views = services.filter_map(|((name, versions), (_, traffic))| {
         let member = members.get(name)?;
         let colors = member.colors().map(|(color, version)| {

@@ -9,33 +9,23 @@ use axum::{Extension, Json};
 use ombre_access::Principal;
 use ombre_api::error::ErrorCode;
 pub(crate) use ombre_api::messages::CommandRequest;
-use ombre_engine::{CommandError, ServiceView};
+use ombre_api::services::CommandResponse;
+use ombre_delivery::envoys::AppliedDecisions;
+use ombre_engine::CommandError;
 use ombre_release::machine::{Command, CommandRequest as ReleaseCommand, Expected};
 use ombre_runtime::metrics::CommandResult;
 use ombre_runtime::terminal::is_invisible;
 use ombre_status::given as command_sentence;
 use serde::Serialize;
-use utoipa::ToSchema;
 use xxhash_rust::xxh64::xxh64;
 
 use super::audit::record_unstored;
 use super::errors::{ApiError, Conflict, Invalid, NotFound, TooLarge, Unavailable};
-use super::services::{find, found, no_release};
+use super::services::{find, no_release, shown};
 use super::{App, body};
 
 const LONGEST_ACTOR: usize = 200;
 const LONGEST_REASON: usize = 2000;
-
-/// A release after a command.
-#[derive(Serialize, ToSchema)]
-pub(crate) struct CommandResponse {
-    /// What the command did.
-    done: String,
-    /// Whether the phase or the share changed.
-    moved: bool,
-    #[serde(flatten)]
-    release: ServiceView,
-}
 
 /// `POST /v1/services/{service}/commands`: answered when the command is stored and carried out.
 #[utoipa::path(post, path = "/v1/services/{service}/commands", operation_id = "command", tag = "releases",
@@ -117,7 +107,7 @@ pub(crate) async fn post(
             return Err(error);
         }
     };
-    let release = found(&app, &principal, &name).await?;
+    let release = find(&app, &principal, &name).await?;
     let moved = repeated.is_none() && before.is_none_or(|before| before.since != release.since);
     let names = app
         .active()
@@ -136,7 +126,7 @@ pub(crate) async fn post(
     Ok(Json(CommandResponse {
         done,
         moved,
-        release,
+        release: shown(release, &AppliedDecisions::of(&app.envoys.list()))?,
     }))
 }
 

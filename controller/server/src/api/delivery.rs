@@ -11,8 +11,9 @@ use axum::http::{Extensions, HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use ombre_access::Principal;
 use ombre_api::schemas;
+use ombre_delivery::envoys::PendingPoll;
+use ombre_delivery::envoys::identify;
 use ombre_delivery::envoys::long_poll::{self, Poll};
-use ombre_delivery::envoys::{EnvoyId, PendingPoll};
 use ombre_delivery::policies::published::PublishedDocument;
 use ombre_listen::{Hangup, Peer};
 use ombre_plan::document::{Kind, Revision};
@@ -156,7 +157,7 @@ fn accept(
         .into_iter()
         .find(|known| known.name() == kind)
         .ok_or_else(|| ApiError::not_found("unknown document; expected `policy` or `decisions`"))?;
-    let node_id = || EnvoyId::of(headers).map_or_else(String::new, |id| id.name);
+    let node_id = || identify(headers).map_or_else(String::new, |id| id.name);
     check_node(peer, node_id).inspect_err(|_| {
         app.metrics.polls(kind, PollResult::Refused).inc();
     })?;
@@ -165,7 +166,7 @@ fn accept(
     let poll = app.envoys.polled(headers, kind, after, Instant::now());
     if after > app.publisher.most_ahead(kind) {
         app.metrics.polls(kind, PollResult::Ahead).inc();
-        let node_id = EnvoyId::of(headers).map_or_else(String::new, |id| id.to_string());
+        let node_id = identify(headers).map_or_else(String::new, |id| id.to_string());
         let detail = format!(
             "this Envoy is more than a day ahead of the controller, and ignores what it publishes; run `ombre recover --above {after}`"
         );

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
 use ombre_access::Principal;
+use ombre_api::envoys::EnvoyView;
 use ombre_api::timestamp;
 use ombre_delivery::envoys::{Envoy, Presence};
 use ombre_delivery::policies::publish::PublisherStatus;
@@ -11,8 +12,6 @@ use ombre_language::decisions::Decisions;
 use ombre_plan::document::{Kind, Revision};
 use ombre_plan::share::Share;
 use ombre_release::duration::{Millis, Moment};
-use serde::Serialize;
-use utoipa::ToSchema;
 
 use super::App;
 
@@ -21,23 +20,27 @@ const AT_ONCE: Millis = Millis::from_secs(2);
 /// The most services that are named for one Envoy.
 const MOST_DIFFERENCES: usize = 3;
 
-/// One Envoy, and what it does.
-#[derive(Clone, Debug, Serialize, ToSchema)]
-pub(super) struct EnvoyView {
-    /// As it reports itself.
-    #[serde(flatten)]
+/// One Envoy, compared with what was decided last. [`EnvoyView`] describes the fields.
+#[derive(Clone, Debug)]
+pub(super) struct ComparedEnvoy {
     pub(super) envoy: Envoy,
-    /// What it does with the traffic, compared with what was decided last.
     pub(super) runs: String,
-    /// Since when it has not run the newest decisions. `null` when it does.
-    #[serde(serialize_with = "timestamp::serialize_option")]
-    #[schema(value_type = Option<String>)]
     pub(super) behind_since: Option<Instant>,
-    /// Whether its statistics are read.
     has_statistics: bool,
 }
 
-impl EnvoyView {
+impl From<ComparedEnvoy> for EnvoyView {
+    fn from(compared: ComparedEnvoy) -> Self {
+        Self {
+            envoy: compared.envoy.into(),
+            runs: compared.runs,
+            behind_since: compared.behind_since.map(timestamp::text_of),
+            has_statistics: compared.has_statistics,
+        }
+    }
+}
+
+impl ComparedEnvoy {
     /// All Envoys. A principal sees only the shares of its own services.
     pub(super) fn all(app: &App, principal: &Principal) -> Vec<Self> {
         let (status, snapshot) = (app.publisher.status(), app.releases.snapshot());

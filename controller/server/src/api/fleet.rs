@@ -7,17 +7,17 @@ use axum::{Extension, Json};
 use ombre_access::Principal;
 use ombre_api::builds::SlotsView;
 use ombre_api::experiments::Experiment;
+use ombre_api::findings::HoldView;
 use ombre_api::health::ServiceHealth;
 use ombre_api::schemas;
 use ombre_engine::{Detail, ServiceView};
 use ombre_release::machine::PhaseName;
-use ombre_status::HoldView;
 use serde::Serialize;
 use utoipa::ToSchema;
 
 use super::attention::{self, Attention};
 use super::chains::{self, ChainService};
-use super::envoy_views::EnvoyView;
+use super::envoy_views::ComparedEnvoy;
 use super::{App, builds};
 
 /// All releases, and what needs a person.
@@ -93,7 +93,7 @@ pub(super) async fn get(
     needs_person.extend(attention::all(
         &app,
         &principal,
-        &EnvoyView::all(&app, &principal),
+        &ComparedEnvoy::all(&app, &principal),
     ));
     Json(FleetView {
         chains: active

@@ -6,73 +6,51 @@ use std::time::Duration;
 use axum::extract::{Path, State};
 use axum::{Extension, Json};
 use ombre_access::Principal;
+use ombre_api::findings::DetailView;
+use ombre_api::messages::Running;
+use ombre_api::ramp::RampView;
+use ombre_api::services::{ClusterList, ReleaseList, ReleaseView, ServiceDetail};
 use ombre_api::stages::Stages;
 use ombre_delivery::envoys::AppliedDecisions;
 use ombre_delivery::policies::publish::ActivePolicy;
-use ombre_engine::{BreakerView, ReleaseSnapshot, Running, ServiceView};
+use ombre_engine::{ReleaseSnapshot, ServiceView};
 use ombre_language::similar::similar;
 use ombre_release::builds::Slots;
-use ombre_status::{DetailView, details};
+use ombre_status::details;
 use ombre_store::Backlog;
-use serde::Serialize;
 use tokio::time::timeout;
-use utoipa::ToSchema;
 
 use super::App;
 use super::errors::{ApiError, NotFound, Unavailable};
-use super::ramp::RampView;
 use super::store_queue::SYNC_LOGS;
 
 /// How long a request waits for the release loop to begin.
 const START: Duration = Duration::from_secs(3);
 
-/// One release in full.
-#[derive(Serialize, ToSchema)]
-pub(crate) struct ServiceDetail {
-    #[serde(flatten)]
-    release: ServiceView,
-    /// Both latencies, failures by kind and by route, and the users who are set aside.
-    details: Vec<DetailView>,
-    sync_log: Backlog,
-    /// The service's rules, and the limits of its rollout and experiments, in sentences.
-    audiences: Vec<String>,
-    /// The ramp that the active policy plans. `null` when the policy has just lost its `rollout`.
-    ramp: Option<RampView>,
-    /// The stages of its build.
-    #[schema(required = false)]
-    stages: Stages,
-    /// Whether the policy configures a sync log.
-    #[schema(required = false)]
-    has_sync_log: bool,
-}
-
-/// The breakers of all clusters that serve a version.
-#[derive(Serialize, ToSchema)]
-pub(crate) struct ClusterList {
-    clusters: Vec<BreakerView>,
-}
-
 /// `GET /v1/services`.
 #[utoipa::path(get, path = "/v1/services", operation_id = "services", tag = "releases",
-    responses((status = 200, description = "lists the releases of the principal's services, and all breakers if the principal has access to all services", body = ReleaseSnapshot)))]
+    responses((status = 200, description = "lists the releases of the principal's services, and all breakers if the principal has access to all services", body = ReleaseList)))]
 pub(crate) async fn list(
     State(app): State<App>,
     Extension(principal): Extension<Arc<Principal>>,
-) -> Json<ReleaseSnapshot> {
-    let mut releases = (*app.releases.snapshot()).clone();
+) -> Result<Json<ReleaseList>, ApiError> {
+    let snapshot = app.releases.snapshot();
     let applied = AppliedDecisions::of(&app.envoys.list());
-    for view in &mut releases.services {
-        view.envoys = running(&applied, view);
-    }
-    if !principal.services.are_all() {
-        let services = &principal.services;
-        releases
-            .services
-            .retain(|view| services.contain(&view.service));
+    let services = snapshot.services.iter();
+    let services = services
+        .filter(|view| principal.services.contain(&view.service))
+        .map(|view| shown(view.clone(), &applied));
+    Ok(Json(ReleaseList {
+        has_begun: snapshot.has_begun,
+        services: services.collect::<Result<_, _>>()?,
         // A breaker can be that of several services.
-        releases.clusters.clear();
-    }
-    Json(releases)
+        clusters: match principal.services.are_all() {
+            true => snapshot.clusters.clone(),
+            false => Vec::new(),
+        },
+        sources: snapshot.sources.clone(),
+        unseen: snapshot.unseen.clone(),
+    }))
 }
 
 /// `GET /v1/clusters`.
@@ -92,7 +70,7 @@ pub(crate) async fn one(
     Extension(principal): Extension<Arc<Principal>>,
     Path(name): Path<String>,
 ) -> Result<Json<ServiceDetail>, ApiError> {
-    let release = found(&app, &principal, &name).await?;
+    let release = find(&app, &principal, &name).await?;
     let active = app.publisher.status().active;
     let policy = active.as_ref().map(|active| &active.compiled.policy);
     let spec = policy.and_then(|policy| policy.release_of(&name));
@@ -110,12 +88,12 @@ pub(crate) async fn one(
     let judgement = release.judgement.as_ref();
     let mut details = judgement.map_or_else(Vec::new, |it| details(it, &names));
     details.extend(rule.map(|text| DetailView {
-        topic: "rule",
+        topic: "rule".into(),
         text,
         holds: false,
     }));
     let detail = ServiceDetail {
-        release,
+        release: shown(release, &AppliedDecisions::of(&app.envoys.list()))?,
         details,
         sync_log,
         audiences: audiences.unwrap_or_default(),
@@ -140,21 +118,14 @@ fn stages(app: &App, active: &ActivePolicy, name: &str) -> Option<Stages> {
     })
 }
 
-/// The release of this service, and how many Envoys run it.
-pub(super) async fn found(
-    app: &App,
-    principal: &Principal,
-    name: &str,
-) -> Result<ServiceView, ApiError> {
-    let mut view = find(app, principal, name).await?;
-    let applied = AppliedDecisions::of(&app.envoys.list());
-    view.envoys = running(&applied, &view);
-    Ok(view)
-}
-
-fn running(applied: &AppliedDecisions, view: &ServiceView) -> Running {
+/// A release, and how many Envoys run it.
+pub(super) fn shown(
+    view: ServiceView,
+    applied: &AppliedDecisions,
+) -> Result<ReleaseView, ApiError> {
     let (serving, running) = applied.count(view.published);
-    Running { serving, running }
+    let shown = view.into_api(Running { serving, running });
+    shown.map_err(|error| ApiError::unavailable(format!("the release cannot be shown: {error}")))
 }
 
 /// All releases. A request that arrives while the controller starts waits for the release loop.

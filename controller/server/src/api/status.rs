@@ -6,86 +6,21 @@ use std::sync::Arc;
 use axum::extract::State;
 use axum::{Extension, Json};
 use ombre_access::Principal;
-use ombre_api::health::ServiceHealth;
-use ombre_api::jobs::JobView;
-use ombre_api::messages::{Controller, PolicyStatus, Service, Traffic};
-use ombre_api::{schemas, timestamp};
+use ombre_api::envoys::EnvoyList;
+use ombre_api::messages::{PolicyStatus, Service, Traffic};
+use ombre_api::status::{DecisionsStatus, RefusedFile, Status};
+use ombre_api::timestamp;
 use ombre_delivery::envoys::route_versions::RouteVersions;
 use ombre_delivery::policies::overrides;
 use ombre_delivery::policies::publish::{ActivePolicy, RejectedFile};
 use ombre_engine::{Detail, ReleaseSnapshot};
-use ombre_language::policy::ServiceApis;
-use ombre_language::problem::Problem;
-use ombre_plan::document::Revision;
 use ombre_runtime::clock::wall;
 use ombre_runtime::version;
-use serde::Serialize;
-use utoipa::ToSchema;
 
 use super::App;
-use super::attention::{self, Attention, ServiceRequests};
+use super::attention::{self, ServiceRequests};
 use super::auth::scoped::Scoped;
-use super::envoy_views::EnvoyView;
-
-/// The controller as a whole.
-#[derive(Serialize, ToSchema)]
-pub(crate) struct Status {
-    version: &'static str,
-    /// The abbreviated commit that the controller was built from. `null` if the build did not know it.
-    commit: Option<&'static str>,
-    started_at: String,
-    uptime_seconds: u64,
-    ready: bool,
-    /// What needs a person, the most urgent first. Empty while all is well.
-    needs_person: Vec<Attention>,
-    policy: Option<PolicyStatus>,
-    /// The versions of the services with `degrade`. A failing one needs attention there, and not in `needs_person`, for
-    /// which `ombre doctor` fails.
-    #[schema(required = false)]
-    health: Vec<ServiceHealth>,
-    /// The API versions and the slots of the services with `bind`, which `ombre doctor` compares with Envoy's routes.
-    #[schema(required = false, value_type = Vec<Object>)]
-    apis: Vec<ServiceApis>,
-    /// The runs of `ombre release` that have not ended.
-    #[schema(required = false)]
-    jobs: Vec<JobView>,
-    /// What the active policy says otherwise than its authors probably expect. No check fails because of a note.
-    #[schema(value_type = Vec<schemas::Problem>)]
-    notes: Vec<Problem>,
-    decisions: Option<DecisionsStatus>,
-    /// Policy files whose newest version is not active.
-    refused_files: Vec<RefusedFile>,
-    /// Why nothing can be stored, or that the disk is full, if that is so.
-    store_error: Option<String>,
-    /// The controllers that share a PostgreSQL database. Empty with SQLite, and while the database is unreachable.
-    controllers: Vec<Controller>,
-    envoys: Vec<EnvoyView>,
-}
-
-#[derive(Serialize, ToSchema)]
-struct DecisionsStatus {
-    #[schema(value_type = u64)]
-    revision: Revision,
-    #[schema(value_type = Vec<schemas::Problem>)]
-    without_effect: Vec<Problem>,
-}
-
-/// A policy file whose newest version is refused.
-#[derive(Serialize, ToSchema)]
-struct RefusedFile {
-    file: String,
-    since: String,
-    /// Whether its last good version is active.
-    has_last_good: bool,
-    #[schema(value_type = Vec<schemas::Problem>)]
-    problems: Vec<Problem>,
-}
-
-/// All known Envoys.
-#[derive(Serialize, ToSchema)]
-pub(crate) struct EnvoyList {
-    envoys: Vec<EnvoyView>,
-}
+use super::envoy_views::ComparedEnvoy;
 
 /// `GET /v1/status`.
 #[utoipa::path(get, path = "/v1/status", operation_id = "status", tag = "status",
@@ -95,7 +30,7 @@ pub(crate) async fn status(
     Extension(principal): Extension<Arc<Principal>>,
 ) -> Json<Status> {
     let (status, snapshot) = (app.publisher.status(), app.releases.snapshot());
-    let envoys = EnvoyView::all(&app, &principal);
+    let envoys = ComparedEnvoy::all(&app, &principal);
     let apis = status
         .active
         .iter()
@@ -104,8 +39,8 @@ pub(crate) async fn status(
         apis: apis
             .filter(|it| principal.services.contain(&it.service))
             .collect(),
-        version: version::NUMBER,
-        commit: version::commit(),
+        version: version::NUMBER.to_owned(),
+        commit: version::commit().map(str::to_owned),
         started_at: timestamp::text_of(app.started),
         uptime_seconds: app.started.elapsed().as_secs(),
         ready: status.active.is_some() && app.store.problem().is_none(),
@@ -136,11 +71,11 @@ pub(crate) async fn status(
             .rejected
             .iter()
             .filter(|file| principal.sees(&file.path))
-            .map(|file| RefusedFile::new(file, &principal))
+            .map(|file| refused_file(file, &principal))
             .collect(),
         store_error: app.store.problem(),
         controllers: app.store.controllers(),
-        envoys,
+        envoys: envoys.into_iter().map(Into::into).collect(),
     })
 }
 
@@ -151,7 +86,8 @@ pub(crate) async fn envoys(
     State(app): State<App>,
     Extension(principal): Extension<Arc<Principal>>,
 ) -> Json<EnvoyList> {
-    let envoys = EnvoyView::all(&app, &principal);
+    let envoys = ComparedEnvoy::all(&app, &principal);
+    let envoys = envoys.into_iter().map(Into::into).collect();
     Json(EnvoyList { envoys })
 }
 
@@ -205,7 +141,11 @@ fn policy_status(
     let route_versions = RouteVersions::of(&app.envoys);
     let services = policy
         .services()
-        .zip(policy.switched_traffic(&active.decided.decisions, route_versions.common()))
+        .zip(policy.switched_traffic(
+            &active.decided.decisions,
+            &active.compiled.slots.health,
+            route_versions.common(),
+        ))
         .zip(policy.needs().zip(policy.audiences()))
         .filter(|(((name, _), _), _)| principal.services.contain(name));
     let services = services.map(|(((name, versions), (_, traffic)), (needs, audiences))| {
@@ -251,13 +191,11 @@ fn policy_status(
     }
 }
 
-impl RefusedFile {
-    fn new(file: &RejectedFile, principal: &Principal) -> Self {
-        Self {
-            file: file.path.clone(),
-            since: timestamp::text(file.since),
-            has_last_good: file.has_last_good,
-            problems: principal.problems(file.problems.iter()),
-        }
+fn refused_file(file: &RejectedFile, principal: &Principal) -> RefusedFile {
+    RefusedFile {
+        file: file.path.clone(),
+        since: timestamp::text(file.since),
+        has_last_good: file.has_last_good,
+        problems: principal.problems(file.problems.iter()),
     }
 }

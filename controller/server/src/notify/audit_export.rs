@@ -105,7 +105,7 @@ impl AuditExport {
         };
         loop {
             let name = self.name.clone();
-            let records = store.run(move |it| it.read(|store| store.audit_to_export(&name, batch)));
+            let records = store.read_async(move |store| store.audit_to_export(&name, batch));
             let records = records.await?;
             let Some(last) = records.last().map(|record| record.id) else {
                 return Ok(());
@@ -120,7 +120,7 @@ impl AuditExport {
                 }
             }
             let name = self.name.clone();
-            let noted = store.run(move |it| it.write(|store| store.set_exported(&name, last)));
+            let noted = store.write_async(move |store| store.set_exported(&name, last));
             noted.await?;
         }
     }

@@ -89,7 +89,7 @@ fn why_not_urgent(pipeline: &Pipeline<'_>, status: &BuildsStatus) -> Option<Stri
         .view
         .build(pipeline.args.step.build.as_ref()?)
         .filter(|it| it.state == BuildState::Running)?;
-    let group = client.release(service).ok()?.view.group?;
+    let group = client.release(service).ok()?.view.release.group?;
     Some(format!(
         "build {} is already being released with the group `{group}`: advance the group with `ombre promote {service}`",
         build.id

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, bail, ensure};
 use ombre_api::builds::{BuildAction, BuildsStatus};
 use ombre_api::runner::ends_job;
+use ombre_api::services::ReleaseView;
 use ombre_plan::share::Share;
 use ombre_release::builds::{BuildState, HomeState, RollState, Slot};
 use ombre_release::duration::Millis;
@@ -20,7 +21,7 @@ use crate::cli::interrupts::{Interrupted, Interrupts};
 use crate::cli::output::OutputFormat;
 use crate::cli::polling::{Polling, Progress, UNAPPLIED};
 use crate::cli::propagation::Followers;
-use crate::cli::wait::Standing;
+use crate::cli::wait::waiting_for;
 
 /// How long an undo waits for requests that prove it. The controller keeps watching after that.
 const PROOF: Duration = Duration::from_secs(5);
@@ -194,14 +195,15 @@ impl<'a> Pipeline<'a> {
             let beat = beats.then(|| self.sender.beat(polling));
             beats = beats && !matches!(beat, Some(Ok(false)));
             let status = first.take().map_or_else(|| client.builds(service), Ok)?;
-            let release = Standing::of(client, service);
+            let detail = client.release(service).ok();
+            let release = detail.as_ref().map(|it| &it.release);
             // A cancelled job stays for its rollback, so that it reports where the users are.
             let is_rolling_back = state(&status) == Some(BuildState::Failed)
-                || release.as_ref().is_ok_and(|it| is_rollback(it.phase));
+                || release.is_some_and(|it| is_rollback(it.phase));
             if let (Some(Err(cancelled)), false) = (beat, is_rolling_back) {
                 return Err(cancelled);
             }
-            if !has_warned && release.as_ref().is_ok_and(|it| it.record().lacks_streams) {
+            if !has_warned && release.is_some_and(|it| it.state.record.lacks_streams) {
                 has_warned = true;
                 self.output.warn(untested_streams(&format!("build {id}")));
             }
@@ -222,18 +224,23 @@ impl<'a> Pipeline<'a> {
                 {
                     polling.when_applied(client, status.view.envoys, Ended::Done)
                 }
-                (Some(BuildState::Running), Ok(release)) if release.phase == PhaseName::Aborted => {
+                (Some(BuildState::Running), Some(release))
+                    if release.phase == PhaseName::Aborted =>
+                {
                     Progress::Ended(Ended::Otherwise)
                 }
                 _ if !step.waits() => Progress::Ended(Ended::Done),
-                (_, Ok(release))
-                    if ends_job(release.record(), step.urgent) && self.args.timeout.is_none() =>
+                (_, Some(release))
+                    if ends_job(&release.state.record, step.urgent)
+                        && self.args.timeout.is_none() =>
                 {
                     stalled_at = Some(release.share);
                     Progress::Ended(Ended::TimeUp)
                 }
-                (_, Ok(release)) => Progress::Waiting(release.progress(client, service).into()),
-                (_, Err(_)) => Progress::waiting("waiting for the controller"),
+                _ if let Some(detail) = &detail => {
+                    Progress::Waiting(waiting_for(client, detail).into())
+                }
+                _ => Progress::waiting("waiting for the controller"),
             };
             Ok((status, progress))
         })?;
@@ -289,13 +296,13 @@ impl<'a> Pipeline<'a> {
                 "deploy it to {home} with `ombre release {service} --idle --build {id}`, then repeat this command"
             ))
         } else if build.state == BuildState::Running || home == Some(HomeState::Returning) {
-            let release = Standing::of(client, service).ok();
-            release.map(|release| self.next_step(release, ended))
+            let release = client.release(service).ok();
+            release.map(|it| self.next_step(it.view.release, ended))
         } else if build.state == BuildState::Failed
             && slots.spare.build.as_deref() == Some(id)
-            && let Ok(release) = Standing::of(client, service)
+            && let Ok(detail) = client.release(service)
         {
-            self.way_out(release)
+            self.way_out(detail.view.release)
         } else {
             (ended == Ended::TimeUp).then(|| UNAPPLIED.to_owned())
         };
@@ -308,8 +315,8 @@ impl<'a> Pipeline<'a> {
     }
 
     /// How a build that was refused may still be released.
-    fn way_out(&self, release: Standing) -> Option<String> {
-        let record = release.record();
+    fn way_out(&self, release: ReleaseView) -> Option<String> {
+        let record = &release.state.record;
         if record.is_queueing {
             return Some(release.next);
         }
@@ -319,9 +326,9 @@ impl<'a> Pipeline<'a> {
     }
 
     /// What a running release waits for. Once the job has ended, `ombre promote` alone would deploy nothing.
-    fn next_step(&self, release: Standing, ended: Ended) -> String {
+    fn next_step(&self, release: ReleaseView, ended: Ended) -> String {
         let is_held =
-            release.record().is_home_held && release.group.is_none() && ended == Ended::TimeUp;
+            release.state.record.is_home_held && release.group.is_none() && ended == Ended::TimeUp;
         match self.args.urgent_line().filter(|_| is_held) {
             Some(line) => format!(
                 "home began to fail with this release, and the canary's process may be the cause: if so, stop it, and run `ombre rollback {} --reason WHY`. To deploy home anyway: {line}",

@@ -6,16 +6,8 @@ use ombre_api::health::{ServiceHealth, VersionHealth};
 use ombre_api::messages::Traffic;
 use ombre_api::timestamp;
 use ombre_runtime::terminal::escaped;
-use serde::Deserialize;
-use serde_json::{Map, Value};
 
 use crate::cli::table::{NOTHING, optional, table};
-
-/// The `health` of a status.
-pub(super) fn read(status: &Map<String, Value>) -> Vec<ServiceHealth> {
-    let health = status.get("health").map(Vec::deserialize);
-    health.and_then(Result::ok).unwrap_or_default()
-}
 
 /// The measured split, if clients reach a version that the shares of users do not name.
 pub(super) fn split(health: &ServiceHealth, planned: &[Traffic]) -> Option<String> {

@@ -3,9 +3,11 @@
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
-use ombre_api::health::ServiceHealth;
+use ombre_api::envoys::Presence;
 use ombre_api::messages::Service;
-use ombre_api::views::{Presence, Release, Services, Status};
+use ombre_api::services::{ReleaseList, ReleaseView};
+use ombre_api::status::Status;
+use ombre_plan::filter_kind::FilterKind;
 use ombre_release::breaker::Circuit;
 use ombre_release::duration::Moment;
 use ombre_runtime::terminal::escaped;
@@ -14,17 +16,11 @@ use super::{health, not_running, traffic, urgent};
 use crate::cli::table::{age, optional, table};
 
 /// What needs a person comes first: at night an operator needs nothing else.
-pub(super) fn text(
-    status: &Status,
-    all: &Services,
-    health: &[ServiceHealth],
-    verbose: bool,
-    now: Moment,
-) -> String {
+pub(super) fn text(status: &Status, all: &ReleaseList, verbose: bool, now: Moment) -> String {
     let parts = [
         urgent(status.needs_person.iter().map(|it| &it.text)),
-        services(status, all, health, verbose, now),
-        health::versions(health),
+        services(status, all, verbose, now),
+        health::versions(&status.health),
         breakers(all),
         envoys(status),
         controllers(status).unwrap_or_default(),
@@ -34,20 +30,14 @@ pub(super) fn text(
     parts.collect::<Vec<_>>().join("\n\n")
 }
 
-fn services(
-    status: &Status,
-    all: &Services,
-    health: &[ServiceHealth],
-    verbose: bool,
-    now: Moment,
-) -> String {
+fn services(status: &Status, all: &ReleaseList, verbose: bool, now: Moment) -> String {
     let Some(policy) = &status.policy else {
         return "there is no policy yet: all requests go to Envoy's default cluster".to_owned();
     };
     let heads = ["SERVICE", "TRAFFIC", "FOR", "PHASE", "MESSAGE"];
     let mut rows = vec![heads.map(str::to_owned)];
     let releases: BTreeMap<_, _> = all.services.iter().map(|it| (&it.service, it)).collect();
-    let health: BTreeMap<_, _> = health.iter().map(|it| (&it.service, it)).collect();
+    let health: BTreeMap<_, _> = status.health.iter().map(|it| (&it.service, it)).collect();
     for service in &policy.services {
         let measured = health
             .get(&service.name)
@@ -75,7 +65,7 @@ fn services(
 }
 
 /// Why the traffic is where it is, and what comes next.
-fn line(service: &Service, release: Option<&Release>) -> String {
+fn line(service: &Service, release: Option<&ReleaseView>) -> String {
     let mut parts = Vec::new();
     if let Some(release) = release {
         parts.extend(Some(release.why.clone()).filter(|why| !why.is_empty()));
@@ -101,11 +91,11 @@ pub(in crate::cli) fn controllers(status: &Status) -> Option<String> {
     (!all.is_empty()).then(|| format!("controllers: {}", all.join(", ")))
 }
 
-fn breakers(all: &Services) -> String {
+fn breakers(all: &ReleaseList) -> String {
     let mut text = String::new();
     for cluster in &all.clusters {
         if cluster.state != Circuit::Closed {
-            let name = escaped(&cluster.cluster_name);
+            let name = escaped(&cluster.breaker.cluster_name);
             let _ = writeln!(
                 text,
                 "most recent requests to the cluster {name} failed: its traffic is not increased automatically until it recovers"
@@ -119,12 +109,12 @@ fn envoys(status: &Status) -> String {
     let serving = status
         .envoys
         .iter()
-        .filter(|it| it.presence == Presence::Serving);
+        .filter(|it| it.envoy.presence == Presence::Serving);
     let (behind, following): (Vec<_>, Vec<_>) = serving.partition(|it| it.behind_since.is_some());
-    let all = behind.iter().chain(&following);
+    let all = behind.iter().chain(&following).map(|it| &it.envoy);
     let modules = all
         .clone()
-        .filter(|envoy| envoy.filter.as_deref() == Some("module"));
+        .filter(|envoy| envoy.filter == Some(FilterKind::Module));
     let text = match (behind.len(), following.len()) {
         (0, 0) => "no Envoy is connected".to_owned(),
         (0, 1) => "1/1 Envoys up to date".to_owned(),
@@ -143,7 +133,11 @@ fn envoys(status: &Status) -> String {
             .release
             .as_ref()
             .filter(|it| Some(it.as_str()) != status.version.split(' ').next())?;
-        Some(format!("{} ({})", escaped(&envoy.name), escaped(release)))
+        Some(format!(
+            "{} ({})",
+            escaped(&envoy.id.name),
+            escaped(release)
+        ))
     });
     match (others.next(), others.count()) {
         (None, _) => text,

@@ -1,12 +1,15 @@
 //! One service in full.
 
 use ombre_api::builds::SlotsView;
+use ombre_api::envoys::EnvoyView;
 use ombre_api::experiments::Experiment;
+use ombre_api::findings::HoldView;
 use ombre_api::health::ServiceHealth;
 use ombre_api::jobs::JobView;
 use ombre_api::messages::Traffic;
+use ombre_api::services::{JudgedWindow, ServiceDetail};
 use ombre_api::timestamp::{rounded_span, short};
-use ombre_api::views::{Envoy, Judgement, Line, Release, Whole};
+use ombre_api::whole::Whole;
 use ombre_release::breaker::Circuit;
 use ombre_release::duration::Moment;
 use serde::Serialize;
@@ -31,7 +34,7 @@ const INTERNALS: [&str; 8] = [
 #[derive(Default, Serialize)]
 pub(super) struct Report<'a> {
     #[serde(flatten)]
-    pub(super) release: Option<Whole<Release>>,
+    pub(super) release: Option<Whole<ServiceDetail>>,
     pub(super) service: &'a str,
     pub(super) versions: Option<&'a [String]>,
     pub(super) traffic: Option<&'a [Traffic]>,
@@ -43,9 +46,9 @@ pub(super) struct Report<'a> {
     pub(super) experiments: Option<&'a [Experiment]>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) slots: Option<&'a SlotsView>,
-    pub(super) jobs: Vec<JobView>,
+    pub(super) jobs: Vec<&'a JobView>,
     pub(super) silence: Option<&'a str>,
-    pub(super) envoys_behind: Vec<&'a Whole<Envoy>>,
+    pub(super) envoys_behind: Vec<&'a EnvoyView>,
     pub(super) needs_person: Vec<String>,
 }
 
@@ -91,7 +94,7 @@ fn rows(report: &Report<'_>, verbose: bool, now: Moment) -> Vec<[String; 2]> {
     if let Some(silence) = report.silence {
         row("requests", silence);
     }
-    let Some(release) = &report.release else {
+    let Some(detail) = &report.release else {
         row(
             "release",
             report.slots.map_or(
@@ -101,6 +104,7 @@ fn rows(report: &Report<'_>, verbose: bool, now: Moment) -> Vec<[String; 2]> {
         );
         return rows;
     };
+    let release = &detail.release;
     if let Some(group) = &release.group {
         row("group", group);
     }
@@ -125,35 +129,36 @@ fn rows(report: &Report<'_>, verbose: bool, now: Moment) -> Vec<[String; 2]> {
         None if release.envoys.serving > 0 => row("Envoys", "up to date"),
         None => row("Envoys", "none connected"),
     }
-    for Envoy { name, runs, .. } in report.envoys_behind.iter().map(|it| &it.view) {
-        row(&format!("  {name}"), &format!("runs {runs}"));
+    for EnvoyView { envoy, runs, .. } in &report.envoys_behind {
+        row(&format!("  {}", envoy.id.name), &format!("runs {runs}"));
     }
-    for Line { name, text } in &release.holds {
+    for HoldView { by, text, .. } in &release.holds {
         // The API keeps the older term in the name of a hold.
-        let name = name.replace("fail-back", "rollback");
+        let name = by.replace("fail-back", "rollback");
         row("held by", &format!("{name}: {text}"));
     }
     if !release.unconfirmed.is_empty() {
         row("waiting for", &release.unconfirmed.join(", "));
     }
-    if let Some(log) = release.sync_log.as_ref().filter(|log| log.top > 0) {
+    let log = detail.sync_log;
+    if log.top > 0 {
         row(
             "sync log",
             &format!("{} of {} writes pending", log.waiting, log.top),
         );
     }
-    for Line { name, text } in &release.guardrails {
-        row("guardrail", &format!("{name} {text}"));
+    for guardrail in &release.guardrails {
+        row(
+            "guardrail",
+            &format!("{} {}", guardrail.status.name, guardrail.text),
+        );
     }
-    evidence(release, &mut row);
+    evidence(detail, &mut row);
     if verbose {
         let phase: &str = release.phase.into();
         row("phase", &format!("{phase}, writes: {}", release.writes));
         for part in INTERNALS {
-            let value = release
-                .judgement
-                .as_ref()
-                .and_then(|it| it.internals.get(part));
+            let value = release.judgement.as_ref().and_then(|it| it.json.get(part));
             if let Some(value) = value.filter(|value| !value.is_null()) {
                 row(part, &plain(value));
             }
@@ -163,7 +168,8 @@ fn rows(report: &Report<'_>, verbose: bool, now: Moment) -> Vec<[String; 2]> {
 }
 
 /// What both versions did, and how far each trigger is from a fail-back.
-fn evidence(release: &Release, row: &mut impl FnMut(&str, &str)) {
+fn evidence(detail: &ServiceDetail, row: &mut impl FnMut(&str, &str)) {
+    let release = &detail.release;
     let Some(judged) = &release.judgement else {
         return;
     };
@@ -186,13 +192,16 @@ fn evidence(release: &Release, row: &mut impl FnMut(&str, &str)) {
         let window = window(judged);
         row(version, &format!("{counts} in the last {window}"));
     }
-    for Line { name, text } in release.details.iter().chain(&release.triggers) {
-        row(name, text);
+    for detail in &detail.details {
+        row(&detail.topic, &detail.text);
+    }
+    for trigger in &release.triggers {
+        row(&trigger.trigger, &trigger.text);
     }
 }
 
 /// The span of the current analysis.
-pub(in crate::cli) fn window(judged: &Judgement) -> String {
+pub(in crate::cli) fn window(judged: &JudgedWindow) -> String {
     judged
         .span
         .parse()

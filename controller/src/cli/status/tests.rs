@@ -187,7 +187,8 @@ const HELD: [(&str, Change); 11] = [
 
 /// The status of a release in this state, and with `in_full` also that of the service alone.
 fn shown(story: &Story, change: impl FnOnce(&mut Release), in_full: bool) -> String {
-    let view = story.view(change);
+    let detail = story.detail(change);
+    let view = &detail.release;
     let rest = 100.0 - view.share.as_percent();
     let traffic = json!([
         { "version": "v1", "share": rest, "by": ["default"] },
@@ -200,24 +201,24 @@ fn shown(story: &Story, change: impl FnOnce(&mut Release), in_full: bool) -> Str
         .iter()
         .map(|text| json!({ "text": format!("shop: {text}") }));
     let status = json!({
-        "version": "", "started_at": "", "uptime_seconds": 0, "envoys": [],
+        "version": "", "started_at": "", "uptime_seconds": 0, "envoys": [], "ready": true,
+        "notes": [], "refused_files": [], "controllers": [],
         "needs_person": needs.collect::<Vec<Value>>(),
         "policy": { "files": [], "revision": 0, "loaded_at": "", "routes": 1, "services": [of_policy], "warnings": [] },
     });
-    let all = json!({ "has_begun": true, "services": [view], "clusters": [] });
+    let all = json!({ "has_begun": true, "services": [view], "clusters": [], "sources": [], "unseen": [] });
     let line = overview::text(
         &from_value(status).unwrap(),
         &from_value(all).unwrap(),
-        &[],
         false,
         NOW,
     );
     let traffic: Vec<_> = from_value(traffic).unwrap();
     let release = service::Report {
-        release: from_value(json!(view)).unwrap(),
+        release: from_value(json!(detail)).unwrap(),
         service: "shop",
         traffic: Some(&traffic),
-        needs_person: view.needs_person,
+        needs_person: view.needs_person.clone(),
         ..service::Report::default()
     };
     match in_full {

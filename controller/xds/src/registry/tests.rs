@@ -3,13 +3,11 @@ use ombre_plan::document::Revision;
 
 use super::*;
 use crate::message::{Request, SubscriptionUpdate};
+use crate::proto;
 use crate::snapshot::{Resource, Snapshot};
 
 fn node(id: &str) -> Node {
-    let node = core::Node {
-        id: id.to_owned(),
-        ..core::Node::default()
-    };
+    let node = proto!(core::Node { id: id.to_owned() });
     Node::read(Some(&node)).unwrap()
 }
 

@@ -1,6 +1,5 @@
 //! CDS: a cluster with endpoints from EDS or DNS.
 
-use crate::proto;
 use std::collections::HashMap;
 
 use envoy_types::pb::envoy::config::cluster::v3::cluster::{
@@ -29,6 +28,7 @@ use super::proto::{
     CONNECTION_BUFFER, NO_LIMIT, STREAMS, ads, duration, flag, http2_windows, number,
 };
 use super::{endpoint, health_check, tls};
+use crate::proto;
 
 const HTTP_OPTIONS: &str = "envoy.extensions.upstreams.http.v3.HttpProtocolOptions";
 

@@ -4,7 +4,6 @@
 //! has no such command, and Envoy's images have no HTTP client for a `preStop` hook. A health check can send that request,
 //! and also reaches the pods that an older chart has started.
 
-use crate::proto;
 use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4};
 
 use envoy_types::pb::envoy::config::cluster::v3::Cluster;
@@ -14,6 +13,7 @@ use ombre_release::duration::Millis;
 
 use super::endpoint;
 use super::proto::{duration, number};
+use crate::proto;
 
 /// The names of a policy's clusters have no space.
 const NAME: &str = "ombre drain";

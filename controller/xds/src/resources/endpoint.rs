@@ -1,6 +1,5 @@
 //! EDS: the hosts of a cluster, their weights and health.
 
-use crate::proto;
 use std::net::SocketAddr;
 
 use envoy_types::pb::envoy::config::core::v3::{Address, HealthStatus};
@@ -12,6 +11,7 @@ use envoy_types::pb::envoy::config::endpoint::v3::{
 use ombre_language::policy::{Endpoint, Health};
 
 use super::proto::{address, named_address, number};
+use crate::proto;
 
 /// With this percentage, one healthy host among 10,000 keeps all requests at its priority. Envoy's default would send
 /// some to a ClusterIP, which leads to the ejected pods again.

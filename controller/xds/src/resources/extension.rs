@@ -1,6 +1,5 @@
 //! ECDS: the filter, with the policy and the decisions as its configuration.
 
-use crate::proto;
 use envoy_types::pb::envoy::config::core::v3::async_data_source::Specifier;
 use envoy_types::pb::envoy::config::core::v3::{
     AsyncDataSource, BackoffStrategy, TypedExtensionConfig, data_source,
@@ -20,6 +19,7 @@ use prost::Name;
 
 use super::FilterCode;
 use super::proto::{duration, file, source};
+use crate::proto;
 
 /// The name of the filter and of its resource.
 pub(super) const NAME: &str = "ombre";

@@ -1,6 +1,5 @@
 //! The active health checks of a cluster. Hosts that do nothing for them must survive them.
 
-use crate::proto;
 use envoy_types::pb::envoy::config::core::v3::HealthCheck as Message;
 use envoy_types::pb::envoy::config::core::v3::health_check::{
     HealthChecker, HttpHealthCheck, TcpHealthCheck,
@@ -9,6 +8,7 @@ use envoy_types::pb::envoy::r#type::v3::{CodecClientType, Int64Range};
 use ombre_language::policy::{HealthCheck, Probe};
 
 use super::proto::{duration, flag, number};
+use crate::proto;
 
 /// Spreads the probes of many Envoys.
 const JITTER_PERCENT: u32 = 10;

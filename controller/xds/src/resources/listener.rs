@@ -1,7 +1,6 @@
 //! LDS: a listener whose routes follow `x-ombre-cluster`. It contains neither clusters nor the policy, so
 //! that a change of these never drains it: routes come by RDS and the filter by ECDS.
 
-use crate::proto;
 use std::net::{IpAddr, Ipv4Addr};
 
 use envoy_types::pb::envoy::config::common::mutation_rules::v3::HeaderMutation;
@@ -44,6 +43,7 @@ use super::proto::{
     CONNECTION_BUFFER, NO_LIMIT, address, ads, duration, flag, http2_windows, matcher, number,
 };
 use super::{access_log, extension, tls};
+use crate::proto;
 
 /// How long a listener waits for the filter before it serves without it.
 const FILTER_PATIENCE: Millis = Millis::from_secs(15);

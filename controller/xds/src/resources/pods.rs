@@ -6,7 +6,6 @@
 //! While the controller is away, a listed address may go to a pod of another service. So the list expires, and the cluster
 //! that routes name is an aggregate of it and of the Service's address.
 
-use crate::proto;
 use std::net::SocketAddr;
 
 use envoy_types::pb::envoy::config::cluster::v3::Cluster as Message;
@@ -24,6 +23,7 @@ use ombre_release::duration::Millis;
 
 use super::proto::{duration, number};
 use super::{cluster, endpoint};
+use crate::proto;
 
 /// After neither of these has the application seen the request, so writes are retried too.
 const RETRY_ON: &str = "connect-failure,refused-stream";
@@ -97,7 +97,7 @@ fn retry_policy() -> RetryPolicy {
     let next_priority = pack_any(proto!(PreviousPrioritiesConfig {
         update_frequency: 1,
     }));
-    let other_host = pack_any(proto!(PreviousHostsPredicate {}));
+    let other_host = pack_any(PreviousHostsPredicate::default());
     proto!(RetryPolicy {
         retry_on: RETRY_ON.to_owned(),
         num_retries: number(RETRIES),

@@ -1,6 +1,5 @@
 //! Small messages that all resources use.
 
-use crate::proto;
 use std::net::SocketAddr;
 
 use envoy_types::pb::envoy::config::core::v3::RoutingPriority;
@@ -16,6 +15,8 @@ use envoy_types::pb::envoy::r#type::matcher::v3::StringMatcher;
 use envoy_types::pb::envoy::r#type::matcher::v3::string_matcher::MatchPattern;
 use envoy_types::pb::google::protobuf::{BoolValue, Duration, UInt32Value};
 use ombre_release::duration::Millis;
+
+use crate::proto;
 
 /// Envoy waits for a listener's routes and a cluster's hosts without a limit: either without them would be worse.
 pub(super) const NO_LIMIT: Millis = Millis::ZERO;
@@ -58,9 +59,9 @@ pub(super) fn named_address(host: &str, port: u16) -> Address {
 pub(super) fn ads(patience: Millis) -> ConfigSource {
     proto!(ConfigSource {
         initial_fetch_timeout: Some(duration(patience)),
-        config_source_specifier: Some(ConfigSourceSpecifier::Ads(proto!(
-            AggregatedConfigSource {}
-        ))),
+        config_source_specifier: Some(
+            ConfigSourceSpecifier::Ads(AggregatedConfigSource::default())
+        ),
         resource_api_version: ApiVersion::V3.into(),
     })
 }

@@ -1,6 +1,5 @@
 //! CDS: the clusters that give a failed read its second attempt.
 
-use crate::proto;
 use envoy_types::pb::envoy::config::cluster::v3::circuit_breakers::Thresholds;
 use envoy_types::pb::envoy::config::cluster::v3::cluster::{
     ClusterDiscoveryType, CustomClusterType, LbPolicy,
@@ -17,6 +16,7 @@ use envoy_types::util::pack_any;
 use ombre_plan::protection::RescuePair;
 
 use super::proto::{STREAMS, number};
+use crate::proto;
 
 pub(super) fn clusters(pair: &RescuePair) -> impl Iterator<Item = Cluster> {
     composites_with(pair, |_| None)

@@ -4,7 +4,6 @@
 
 mod streams;
 
-use crate::proto;
 use envoy_types::pb::envoy::config::core::v3::header_value_option::HeaderAppendAction;
 use envoy_types::pb::envoy::config::core::v3::{HeaderValue, HeaderValueOption};
 use envoy_types::pb::envoy::config::route::v3::header_matcher::HeaderMatchSpecifier;
@@ -22,6 +21,7 @@ use ombre_plan::routing::UPGRADES_PREFIX;
 use ombre_release::duration::Millis;
 
 use super::proto::{CLUSTER_HEADER, duration, exactly, matcher};
+use crate::proto;
 
 const DECISION: &str = "x-ombre-decision";
 

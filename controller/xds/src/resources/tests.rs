@@ -38,6 +38,7 @@ use prost::{Message, Name};
 
 use super::{Extension, NodeGroup, of};
 use crate::node::Node;
+use crate::proto;
 use crate::snapshot::{Revisions, Snapshot, Type};
 
 const POLICY: &str = r#"
@@ -75,17 +76,16 @@ fn policy() -> Policy {
 }
 
 fn node(cluster: &str, zone: &str) -> Node {
-    let zone = Value {
+    let zone = proto!(Value {
         kind: Some(Kind::StringValue(zone.to_owned())),
-    };
-    let node = core::Node {
+    });
+    let node = proto!(core::Node {
         id: "e1".to_owned(),
         cluster: cluster.to_owned(),
-        metadata: Some(Struct {
+        metadata: Some(proto!(Struct {
             fields: [("zone".to_owned(), zone)].into(),
-        }),
-        ..core::Node::default()
-    };
+        })),
+    });
     Node::read(Some(&node)).expect("a node")
 }
 
@@ -120,7 +120,7 @@ fn unpack<M: Message + Name + Default>(any: &Any) -> M {
 }
 
 fn span(seconds: i64, nanos: i32) -> Option<Duration> {
-    Some(Duration { seconds, nanos })
+    Some(proto!(Duration { seconds, nanos }))
 }
 
 fn socket_address(address: &Option<Address>) -> (String, u32) {
@@ -143,7 +143,7 @@ fn path(file: &Option<DataSource>) -> String {
 fn tls<M: Message + Name + Default>(socket: &Option<TransportSocket>) -> M {
     match socket.clone().unwrap().config_type {
         Some(SocketConfig::TypedConfig(any)) => unpack(&any),
-        None => panic!("no configuration"),
+        _ => panic!("no configuration"),
     }
 }
 

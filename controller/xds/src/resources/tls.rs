@@ -1,6 +1,5 @@
 //! TLS to upstreams, with verification of their certificates, and TLS from clients.
 
-use crate::proto;
 use envoy_types::pb::envoy::config::core::v3::TransportSocket;
 use envoy_types::pb::envoy::config::core::v3::transport_socket::ConfigType;
 use envoy_types::pb::envoy::extensions::transport_sockets::tls::v3::common_tls_context::ValidationContextType;
@@ -15,6 +14,7 @@ use ombre_language::policy::{DownstreamTls, SIGNATURE_ALGORITHMS, SubjectName, U
 use prost::Name;
 
 use super::proto::{exactly, file};
+use crate::proto;
 
 pub(super) fn upstream(tls: &UpstreamTls, http2: bool) -> TransportSocket {
     let validation = proto!(CertificateValidationContext {

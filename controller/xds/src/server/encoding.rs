@@ -1,11 +1,11 @@
 //! The two variants of the protocol, and their translation to common messages.
 
-use crate::proto;
 use envoy_types::pb::envoy::config::core::v3 as core;
 use envoy_types::pb::envoy::service::discovery::v3 as pb;
 use envoy_types::pb::google::rpc;
 
 use crate::message::{Flavor, Request, Response, SubscriptionUpdate};
+use crate::proto;
 use crate::snapshot::{Resource, Type, Version};
 
 /// The longest error text of a NACK that is kept, in bytes.
@@ -159,14 +159,13 @@ mod tests {
     use super::*;
 
     fn nack(message: &str) -> Request {
-        let request = pb::DiscoveryRequest {
-            error_detail: Some(rpc::Status {
+        let request = proto!(pb::DiscoveryRequest {
+            error_detail: Some(proto!(rpc::Status {
                 code: 3,
                 message: message.to_owned(),
                 details: Vec::new(),
-            }),
-            ..pb::DiscoveryRequest::default()
-        };
+            })),
+        });
         Sotw::decode(Type::Cluster, request)
     }
 

@@ -21,6 +21,7 @@ use tonic::transport::Channel;
 use tonic::{Code, Status, Streaming};
 
 use super::*;
+use crate::proto;
 use crate::registry::StageName;
 use crate::snapshot::Revisions;
 
@@ -230,12 +231,12 @@ impl<A: std::fmt::Debug, T> TestStream<A, T> {
 
 impl TestStream<DiscoveryRequest, DiscoveryResponse> {
     async fn answer(&self, response: &DiscoveryResponse, names: &[&str], error: Option<&str>) {
-        self.send(DiscoveryRequest {
+        self.send(proto!(DiscoveryRequest {
             version_info: response.version_info.clone(),
             response_nonce: response.nonce.clone(),
             error_detail: error.map(status),
             ..request(&response.type_url, names)
-        })
+        }))
         .await;
     }
 }
@@ -250,33 +251,29 @@ fn request_channel<A: Send + 'static>()
 }
 
 fn status(message: &str) -> rpc::Status {
-    rpc::Status {
+    proto!(rpc::Status {
         code: 13,
         message: message.to_owned(),
         details: Vec::new(),
-    }
+    })
 }
 
 fn request(url: &str, names: &[&str]) -> DiscoveryRequest {
-    DiscoveryRequest {
+    proto!(DiscoveryRequest {
         type_url: url.to_owned(),
         resource_names: names.iter().map(|name| (*name).to_owned()).collect(),
-        ..DiscoveryRequest::default()
-    }
+    })
 }
 
 fn first_request(kind: Type, names: &[&str]) -> DiscoveryRequest {
-    DiscoveryRequest {
+    proto!(DiscoveryRequest {
         node: Some(node("e1")),
         ..request(kind.url(), names)
-    }
+    })
 }
 
 fn node(id: &str) -> core::Node {
-    core::Node {
-        id: id.to_owned(),
-        ..core::Node::default()
-    }
+    proto!(core::Node { id: id.to_owned() })
 }
 
 /// Clusters with these names, and a filter whose content is the revision.
@@ -435,16 +432,17 @@ async fn delta_sends_changes_and_removals() {
     let server = TestServer::start(Limits::default(), None).await;
     server.publish(snapshot(5, &["a", "b"]));
     let mut stream = server.delta().await;
-    let first = DeltaDiscoveryRequest {
+    let first = proto!(DeltaDiscoveryRequest {
         node: Some(node("e1")),
         type_url: Type::Cluster.url().to_owned(),
-        ..DeltaDiscoveryRequest::default()
-    };
+    });
     stream.send(first.clone()).await;
-    let answer = |nonce: String| DeltaDiscoveryRequest {
-        node: None,
-        response_nonce: nonce,
-        ..first.clone()
+    let answer = |nonce: String| {
+        proto!(DeltaDiscoveryRequest {
+            node: None,
+            response_nonce: nonce,
+            ..first.clone()
+        })
     };
     let response = stream.receive().await;
     let names: Vec<&str> = response
@@ -566,10 +564,10 @@ async fn stream_needs_node_id_in_time() {
         ("no node", request(Type::Cluster.url(), &[])),
         (
             "no id",
-            DiscoveryRequest {
+            proto!(DiscoveryRequest {
                 node: Some(node("")),
                 ..first_request(Type::Cluster, &[])
-            },
+            }),
         ),
     ] {
         let mut stream = server.sotw().await;
@@ -684,10 +682,10 @@ async fn service_of_one_type_rejects_other_types() {
     };
     // The type is optional here.
     stream
-        .send(DiscoveryRequest {
+        .send(proto!(DiscoveryRequest {
             type_url: String::new(),
             ..first_request(Type::Cluster, &[])
-        })
+        }))
         .await;
     assert_eq!(values(&stream.receive().await), ["a"]);
     stream.send(first_request(Type::Listener, &[])).await;

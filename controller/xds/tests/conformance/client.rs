@@ -15,6 +15,7 @@ use envoy_types::pb::google::rpc;
 use futures_util::Stream;
 use futures_util::stream::unfold;
 use ombre_xds::message::Flavor;
+use ombre_xds::proto;
 use ombre_xds::snapshot::Type;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
@@ -136,10 +137,9 @@ impl Client {
                 Encoding::Delta(sender, stream.unwrap().into_inner())
             }
         };
-        let node = Node {
+        let node = proto!(Node {
             id: node.to_owned(),
-            ..Node::default()
-        };
+        });
         Self {
             encoding,
             node: Some(node),
@@ -245,21 +245,19 @@ impl Client {
     pub(crate) fn send_raw(&mut self, type_url: &str, names: Vec<String>) {
         match &self.encoding {
             Encoding::Sotw(sender, _) => {
-                let request = pb::DiscoveryRequest {
+                let request = proto!(pb::DiscoveryRequest {
                     node: self.node.take(),
                     type_url: type_url.to_owned(),
                     resource_names: names,
-                    ..pb::DiscoveryRequest::default()
-                };
+                });
                 sender.send(request).unwrap();
             }
             Encoding::Delta(sender, _) => {
-                let request = pb::DeltaDiscoveryRequest {
+                let request = proto!(pb::DeltaDiscoveryRequest {
                     node: self.node.take(),
                     type_url: type_url.to_owned(),
                     resource_names_subscribe: names,
-                    ..pb::DeltaDiscoveryRequest::default()
-                };
+                });
                 sender.send(request).unwrap();
             }
         }
@@ -287,28 +285,29 @@ impl Client {
         unsubscribe: &[&str],
         known: Vec<(String, String)>,
     ) {
-        let error = error.map(|text| rpc::Status {
-            code: 13,
-            message: text.to_owned(),
-            details: Vec::new(),
+        let error = error.map(|text| {
+            proto!(rpc::Status {
+                code: 13,
+                message: text.to_owned(),
+                details: Vec::new(),
+            })
         });
         let owned = |names: &[&str]| names.iter().map(|name| (*name).to_owned()).collect();
         match &self.encoding {
             Encoding::Sotw(sender, _) => {
                 let subscribed = self.subscribed.get(&kind).into_iter().flatten();
-                let request = pb::DiscoveryRequest {
+                let request = proto!(pb::DiscoveryRequest {
                     version_info: self.versions.get(&kind).cloned().unwrap_or_default(),
                     node: self.node.take(),
                     resource_names: subscribed.cloned().collect(),
                     type_url: kind.url().to_owned(),
                     response_nonce: nonce.to_owned(),
                     error_detail: error,
-                    ..pb::DiscoveryRequest::default()
-                };
+                });
                 sender.send(request).unwrap();
             }
             Encoding::Delta(sender, _) => {
-                let request = pb::DeltaDiscoveryRequest {
+                let request = proto!(pb::DeltaDiscoveryRequest {
                     node: self.node.take(),
                     type_url: kind.url().to_owned(),
                     resource_names_subscribe: owned(subscribe),
@@ -316,8 +315,7 @@ impl Client {
                     initial_resource_versions: known.into_iter().collect(),
                     response_nonce: nonce.to_owned(),
                     error_detail: error,
-                    ..pb::DeltaDiscoveryRequest::default()
-                };
+                });
                 sender.send(request).unwrap();
             }
         }

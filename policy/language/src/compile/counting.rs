@@ -12,7 +12,6 @@ use ombre_plan::outcomes::{
 };
 use ombre_plan::plan::PlanBuilder;
 use ombre_release::builds::Slots;
-use ombre_release::health::VersionRecord;
 use ombre_release::settings::EvidenceSource;
 
 use crate::policy::degrade::Degrade;
@@ -29,7 +28,6 @@ pub(super) fn add(plan: &mut PlanBuilder, service: &Service, stored: &SlotTables
         plan.monitor(MonitoredService::new(
             counted(service, degrade),
             errors.map_or(&[], Vec::as_slice),
-            service.takeovers.clone(),
         ));
     }
     let Some(degrade) = judged(service) else {
@@ -121,14 +119,13 @@ fn comparison(service: &Service, degrade: &Degrade, stored: &SlotTables) -> Opti
     let slots = stored.builds.get(&service.name);
     let is_compared =
         compared_rollout(service).is_some() || slots.is_some_and(Slots::has_just_undone);
-    let record = candidate_record(service, stored);
     let candidate = service.rollout.as_ref().or(service.slot_rollout.as_ref());
     is_compared.then(|| Comparison {
         closes: candidate
             .map(|it| it.candidate)
             .filter(|_| !degrade.terms.keeps_streams),
         stable: degrade.fallback.unwrap_or(service.default),
-        reconnects: record.map(|it| it.reconnects.clone()).unwrap_or_default(),
+        reconnects: Vec::new(),
     })
 }
 
@@ -148,22 +145,12 @@ fn json_rules(service: &Service, stored: &SlotTables) -> Option<JsonRules> {
     // All filters recognize a name by its hash without the secret.
     rules.declared = Vec::from_iter(rollout.expected.iter().filter_map(|it| it.key(&rules)));
     rules.secret = secret;
-    if let Some(record) = candidate_record(service, stored) {
-        rules.asked.clone_from(&record.asked_keys);
-    }
     Some(rules)
 }
 
 fn compared_rollout(service: &Service) -> Option<&Rollout> {
     let rollout = service.rollout.as_ref();
     rollout.filter(|it| !it.is_return && it.is_guarded())
-}
-
-fn candidate_record<'s>(service: &Service, stored: &'s SlotTables) -> Option<&'s VersionRecord> {
-    stored
-        .health
-        .get(&service.name)?
-        .get(&service.candidate()?.name)
 }
 
 fn counted(service: &Service, degrade: &Degrade) -> CountedService {

@@ -15,7 +15,7 @@ pub(super) fn add(plan: &mut PlanBuilder, service: &Service, number: impl Fn(&st
     let written = &service.life_cycle;
     let members = (0..).zip(&service.versions).filter_map(|(version, it)| {
         let member = it.member.as_ref()?;
-        Some(Member::new(version, number(&member.name)?, member.failover))
+        Some(Member::new(version, number(&member.name)?))
     });
     let migration = written.migration.and_then(|migration| {
         let salt = format!(

@@ -1,6 +1,5 @@
 //! Which services give a [program's token](ombre_plan::programs) a build.
 
-use ombre_plan::hash::{Purpose, Seed};
 use ombre_plan::plan::PlanBuilder;
 use ombre_plan::programs::Programs;
 use ombre_plan::vocabulary::UnitSource;
@@ -14,14 +13,10 @@ pub(super) fn add(plan: &mut PlanBuilder, policy: &Policy, stored: &SlotTables) 
     let Some(secret) = stored.json_secret.filter(|_| !services.is_empty()) else {
         return;
     };
-    let shared = policy
-        .services
-        .iter()
-        .flat_map(|it| shared_tokens(it, stored));
     plan.programs(Programs {
         key: secret.derive("programs"),
         services,
-        shared: shared.collect(),
+        shared: Vec::new(),
     });
 }
 
@@ -36,12 +31,4 @@ fn buckets_tokens(policy: &Policy, service: &Service) -> bool {
         && (is_judged(service) || behind().any(is_judged))
         && !links.has_experiment_behind
         && !behind().any(|it| it.life_cycle.splits_users())
-}
-
-fn shared_tokens(service: &Service, stored: &SlotTables) -> Vec<(Seed, u32)> {
-    let records = stored.health.get(&service.name);
-    let record = service.candidate().and_then(|it| records?.get(&it.name));
-    let users = record.into_iter().flat_map(|it| &it.heavy_users);
-    let seed = || Seed::new(Purpose::Rollout, &stored.rollout_salt(service));
-    users.map(|user| (seed(), *user)).collect()
 }

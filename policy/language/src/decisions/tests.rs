@@ -314,7 +314,8 @@ fn traffic_adds_up_with_its_reasons() {
     ] {
         let policy = policy(rest);
         let decided = compile(&policy, &releases, &overrides(&shop), NOW);
-        let traffic: Vec<_> = policy.traffic(&decided.decisions).collect();
+        let health = Default::default();
+        let traffic: Vec<_> = policy.traffic(&decided.decisions, &health).collect();
         let [("shop", traffic)] = &traffic[..] else {
             panic!("{name}: {traffic:?}")
         };

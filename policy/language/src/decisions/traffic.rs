@@ -6,7 +6,7 @@ use ombre_plan::switches::ROUTE_VERSION;
 use ombre_plan::version::RequestedVersion;
 
 use super::{Decisions, ServiceDecisions};
-use crate::policy::{Policy, Service};
+use crate::policy::{HealthRecords, Policy, Service};
 
 /// The part of the users that one version gets.
 #[derive(Clone, Debug, PartialEq)]
@@ -31,8 +31,9 @@ impl Policy {
     pub fn traffic<'p>(
         &'p self,
         decisions: &'p Decisions,
+        health: &'p HealthRecords,
     ) -> impl Iterator<Item = (&'p str, Vec<VersionTraffic>)> {
-        self.switched_traffic(decisions, None)
+        self.switched_traffic(decisions, health, None)
     }
 
     /// Whether a value of `ROUTE_VERSION` names a version of any service.
@@ -44,6 +45,7 @@ impl Policy {
     pub fn switched_traffic<'p>(
         &'p self,
         decisions: &'p Decisions,
+        health: &'p HealthRecords,
         route_version: Option<&'p str>,
     ) -> impl Iterator<Item = (&'p str, Vec<VersionTraffic>)> {
         self.services.iter().map(move |service| {
@@ -51,6 +53,7 @@ impl Policy {
             let traffic = of_service(
                 service,
                 &decisions.cloned().unwrap_or_default(),
+                health,
                 route_version,
             );
             (service.name.as_str(), traffic)
@@ -76,6 +79,7 @@ fn switched<'s>(service: &'s Service, value: &str) -> Option<&'s str> {
 fn of_service(
     service: &Service,
     decisions: &ServiceDecisions,
+    health: &HealthRecords,
     route_version: Option<&str>,
 ) -> Vec<VersionTraffic> {
     let mut parts = parts(service, decisions);
@@ -91,7 +95,7 @@ fn of_service(
         {
             part.by = format!("override of {version}");
             part.version = to;
-        } else if let Some(stable) = taken_over(service, part.version) {
+        } else if let Some(stable) = taken_over(service, part.version, health) {
             part.by = format!("takeover of {}", part.version);
             part.version = stable;
         }
@@ -124,9 +128,9 @@ fn of_service(
 }
 
 /// The version that has taken over all the users of this one, apart from a try.
-fn taken_over<'s>(service: &'s Service, version: &str) -> Option<&'s str> {
+fn taken_over<'s>(service: &'s Service, version: &str, health: &HealthRecords) -> Option<&'s str> {
     let name = |number| service.version(number).map(|it| it.name.as_str());
-    let mut takeovers = service.takeovers.iter();
+    let mut takeovers = service.takeovers(health);
     let takeover = takeovers.find(|it| name(it.from) == Some(version))?;
     let is_whole = takeover.kept.clients == Share::ZERO || takeover.kept.quota.is_some();
     name(takeover.to).filter(|_| is_whole)

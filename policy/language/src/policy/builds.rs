@@ -21,23 +21,24 @@ use crate::problem::Problem;
 
 impl Policy {
     /// This policy with each service's stable slot as its default version, and a rollout where a build is the candidate.
+    /// Always derive it from the policy as it was loaded.
     #[must_use]
-    pub fn with_builds(mut self, stored: &SlotTables) -> Self {
-        for service in &mut self.services {
+    pub fn with_builds(&self, stored: &SlotTables) -> Self {
+        let mut combined = self.clone();
+        for service in &mut combined.services {
             if let Some(slots) = service.slots(stored) {
                 service.assign(&slots);
             }
         }
-        self.follow_members();
-        for service in &mut self.services {
+        combined.follow_members();
+        for service in &mut combined.services {
             let key_seed = service.json_seeds(stored).key_seed();
             if let Some(degrade) = &mut service.degrade {
                 degrade.terms.key_seed = key_seed;
             }
-            service.follow_guards(stored);
             service.resolve_experiments(stored);
         }
-        self
+        combined
     }
 
     /// The slots of a service. `None` without `rollout.slots`.

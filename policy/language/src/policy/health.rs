@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use ombre_plan::monitoring::Takeover;
 use ombre_plan::outcomes::build_tag;
 use ombre_plan::version::VersionNumber;
-use ombre_release::health::{Episode, HealthSpec, MemberSpec, VersionRecord, VersionSpec};
+use ombre_release::health::{HealthSpec, MemberSpec, VersionRecord, VersionSpec};
 
 use super::version::DegradeTo;
-use super::{Policy, Service, SlotTables, Version};
+use super::{Policy, Service, Version};
 
 /// By service and version, what is stored of their health.
 pub type HealthRecords = BTreeMap<String, BTreeMap<String, VersionRecord>>;
@@ -21,8 +21,8 @@ impl Policy {
     }
 
     /// The stored records of the versions that still have a health.
-    pub(super) fn health_records(&self, stored: &SlotTables) -> HealthRecords {
-        let records = stored.health.iter().filter_map(|(name, records)| {
+    pub fn health_records(&self, stored: &HealthRecords) -> HealthRecords {
+        let records = stored.iter().filter_map(|(name, records)| {
             let service = self.service(name).filter(|it| it.degrade.is_some())?;
             let mut records = records.clone();
             records.retain(|version, _| service.has_version(version));
@@ -52,11 +52,18 @@ impl Service {
         versions.any(|it| it.name == version && self.is_guarded(it))
     }
 
-    /// Takes up what the guards have decided. Call it once the stable slot is the default version.
-    pub(super) fn follow_guards(&mut self, stored: &SlotTables) {
-        let records = stored.health.get(&self.name);
-        let takeovers = (0..).zip(&self.versions).filter_map(|(number, version)| {
-            let record = records?.get(&version.name)?;
+    pub(crate) fn record<'r>(
+        &self,
+        version: &Version,
+        records: &'r HealthRecords,
+    ) -> Option<&'r VersionRecord> {
+        records.get(&self.name)?.get(&version.name)
+    }
+
+    /// The failovers that its guards have decided.
+    pub(crate) fn takeovers(&self, records: &HealthRecords) -> impl Iterator<Item = Takeover> {
+        (0..).zip(&self.versions).filter_map(|(number, version)| {
+            let record = self.record(version, records)?;
             let build = build_tag(version.build_id.as_deref());
             let kept = record
                 .episode()
@@ -64,18 +71,7 @@ impl Service {
                 .kept()?;
             self.is_guarded(version)
                 .then(|| Takeover::new(number, self.target_of(version), kept))
-        });
-        self.takeovers = takeovers.collect();
-        for version in &mut self.versions {
-            let record = records.and_then(|it| it.get(&version.name));
-            if let Some((member, record)) = version.member.as_mut().zip(record) {
-                let candidate = member.candidate.as_ref();
-                member.failover.is_down = record.episode().is_some_and(Episode::is_down);
-                member.episode = record.episode().copied();
-                member.failover.moves_candidate = candidate
-                    .is_some_and(|(_, build)| record.moves_candidate(build_tag(build.as_deref())));
-            }
-        }
+        })
     }
 
     fn health(&self) -> Option<HealthSpec> {

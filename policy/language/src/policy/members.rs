@@ -7,11 +7,12 @@
 use std::collections::{BTreeSet, HashMap};
 
 use ombre_plan::life_cycle::MemberFailover;
+use ombre_plan::outcomes::build_tag;
 use ombre_plan::protection::RescuePair;
 use ombre_plan::vocabulary::Caching;
-use ombre_release::health::Episode;
+use ombre_release::health::{Episode, VersionRecord};
 
-use super::{Policy, Service, Version};
+use super::{HealthRecords, Policy, Service, Version};
 use crate::raw::{OnNoHosts, RawHeaders, RawMint, RawService, RawVersion};
 use crate::report::{Field, Report};
 
@@ -30,9 +31,6 @@ pub(crate) struct Member {
     pub(crate) stable: String,
     /// The name and the build of its candidate, during a release.
     pub(crate) candidate: Option<(String, Option<String>)>,
-    pub(crate) failover: MemberFailover,
-    /// Its failover at the front.
-    pub(crate) episode: Option<Episode>,
 }
 
 /// Completes the services of one document before each is validated by itself: a front's version gets its member's
@@ -257,6 +255,16 @@ impl Member {
         }
     }
 
+    /// What the record of its version at the front means for it.
+    pub(crate) fn failover(&self, record: &VersionRecord) -> MemberFailover {
+        let candidate = self.candidate.as_ref();
+        MemberFailover {
+            is_down: record.episode().is_some_and(Episode::is_down),
+            moves_candidate: candidate
+                .is_some_and(|(_, build)| record.moves_candidate(build_tag(build.as_deref()))),
+        }
+    }
+
     fn of(service: &Service) -> Self {
         let stable = service.version(service.default);
         Self {
@@ -278,8 +286,6 @@ impl Member {
             candidate: service
                 .candidate()
                 .map(|it| (it.name.clone(), it.build_id.clone())),
-            failover: MemberFailover::default(),
-            episode: None,
         }
     }
 }
@@ -306,10 +312,16 @@ impl Policy {
         self.service(service)?.front.as_deref()
     }
 
-    /// What the front of this service knows of it.
-    pub(super) fn as_member(&self, service: &str) -> Option<&Member> {
-        let members = self.service(self.front_of(service)?)?.members();
-        members.map(|(_, it)| it).find(|it| it.name == service)
+    /// The failover of a member at its front, while there is one.
+    pub fn front_failover(
+        &self,
+        service: &str,
+        records: &HealthRecords,
+    ) -> Option<(Episode, MemberFailover)> {
+        let front = self.service(self.front_of(service)?)?;
+        let (version, member) = front.members().find(|(_, it)| it.name == service)?;
+        let record = front.record(version, records)?;
+        Some((*record.episode()?, member.failover(record)))
     }
 
     /// Gives each front's version the stable slot of its member. Call it once the slots are assigned.

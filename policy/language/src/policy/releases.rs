@@ -6,7 +6,8 @@ use ombre_plan::experiments::UnitKey;
 use ombre_plan::json::JsonRules;
 use ombre_plan::outcomes::ExpectedChange;
 use ombre_plan::plan::VerificationPlan;
-use ombre_release::fleet::{Attempt, ReleaseSpec};
+use ombre_release::builds::Slots;
+use ombre_release::fleet::{Attempt, Desired, ReleaseSpec, ServiceTerms};
 use ombre_release::machine::{MovePolicy, Ramp};
 use ombre_release::settings::{Settings, Terms};
 
@@ -36,20 +37,40 @@ impl Policy {
         self.service(service)?.planned_release()
     }
 
-    /// The terms of a service's release, for [`Fleet::know_terms`](ombre_release::fleet::Fleet::know_terms).
+    /// What the releases have to follow, but for the hosts of their candidates.
+    pub fn desired(&self, stored: &SlotTables) -> Desired {
+        let all = self.services.iter().map(|service| {
+            let name = &service.name;
+            let mut terms = service.terms();
+            let failover = service
+                .front
+                .as_ref()
+                .and_then(|_| self.front_failover(name, &stored.health));
+            if let Some((episode, failover)) = failover {
+                terms.has_stable_failed_over = true;
+                terms.is_stable_excused = episode.may_be_restart();
+                terms.is_candidate_excused = terms.is_stable_excused && failover.moves_candidate;
+            }
+            let declared = service.rollout.as_ref().map(|it| it.expected.clone());
+            let own = ServiceTerms {
+                terms,
+                declared: declared.unwrap_or_default(),
+                names: stored.builds.get(name).map(Slots::names),
+            };
+            (name.clone(), own)
+        });
+        Desired {
+            terms: all.collect(),
+            ..self.releases().into()
+        }
+    }
+
+    /// The terms of a service's release, without those that follow from its health.
     #[must_use]
     pub fn terms_of(&self, service: &str) -> Terms {
-        let terms = self.service(service).and_then(Service::terms);
-        let mut terms = terms.unwrap_or_default();
-        let rollout = self.service(service).and_then(|it| it.rollout.as_ref());
-        terms.has_cap = rollout.is_some_and(|it| it.has_cap);
-        let member = self.as_member(service);
-        let episode = member.and_then(|it| it.episode);
-        terms.has_stable_failed_over = episode.is_some();
-        terms.is_stable_excused = episode.is_some_and(|it| it.may_be_restart());
-        terms.is_candidate_excused =
-            terms.is_stable_excused && member.is_some_and(|it| it.failover.moves_candidate);
-        terms
+        self.service(service)
+            .map(Service::terms)
+            .unwrap_or_default()
     }
 
     /// The changes that are declared for a service's release.
@@ -104,7 +125,14 @@ impl Service {
         }
     }
 
-    fn terms(&self) -> Option<Terms> {
+    fn terms(&self) -> Terms {
+        Terms {
+            has_cap: self.rollout.as_ref().is_some_and(|it| it.has_cap),
+            ..self.judged_terms().unwrap_or_default()
+        }
+    }
+
+    fn judged_terms(&self) -> Option<Terms> {
         let rollout = self.planned_rollout()?;
         let degrade = self.degrade.as_ref()?;
         let mut terms = degrade.terms;

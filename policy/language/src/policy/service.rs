@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 
 use ombre_plan::chain::Assignee;
 use ombre_plan::color::Color;
-use ombre_plan::monitoring::Takeover;
 use ombre_plan::plan::{SharedColorSource, VerificationPlan};
 use ombre_plan::version::RequestedVersion;
 use ombre_plan::vocabulary::{
@@ -72,8 +71,6 @@ pub(crate) struct Service {
     pub(crate) slot_rollout: Option<Rollout>,
     /// Whether all its requests are followed without a release, because its stable build is new.
     pub(crate) is_monitored: bool,
-    /// The versions whose requests the default version has taken over.
-    pub(crate) takeovers: Vec<Takeover>,
     /// How the candidate is judged and moved; without it nothing moves by itself.
     pub(crate) degrade: Option<Degrade>,
     pub(crate) layers: Vec<Layer>,
@@ -256,7 +253,6 @@ impl Service {
             rollout,
             slot_rollout: None,
             is_monitored: false,
-            takeovers: Vec::new(),
             degrade,
             layers,
             audiences: Audiences::default(),

@@ -158,7 +158,7 @@ mod tests {
             limit: 800_000,
             versions: vec![version("v1"), version("v2")],
         };
-        Arc::new(MonitoredService::new(counted, &[], Vec::new()))
+        Arc::new(MonitoredService::new(counted, &[]))
     }
 
     fn flow(service: &Arc<MonitoredService>, version: u8) -> FlowId<'_> {

@@ -11,7 +11,7 @@ use crate::json::JsonRules;
 use crate::protection::Protection;
 
 /// The counted services of a plan.
-#[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct CountingPlan {
     /// In the order of the plan's services, up to the last counted one.
     services: Vec<Option<Arc<CountedService>>>,
@@ -58,7 +58,7 @@ pub struct CountingOptions {
 }
 
 /// A service whose requests are counted. Requests in flight keep it when the policy changes.
-#[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CountedService {
     /// Its name.
     pub name: String,
@@ -69,7 +69,7 @@ pub struct CountedService {
 }
 
 /// A version of a counted service.
-#[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CountedVersion {
     /// Its name.
     pub name: String,

@@ -13,7 +13,7 @@ const LONGEST_NAME: usize = 64;
 pub(super) const CLUSTERS: u32 = 0;
 
 /// All bound services of a plan.
-#[derive(Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(super) struct Bindings {
     /// From each cluster to the scope of its service's tree, which counts `services` from 1. Each of those scopes has
     /// the names of that service's routes.
@@ -22,7 +22,7 @@ pub(super) struct Bindings {
 }
 
 /// A bound service.
-#[derive(Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Binding {
     /// Its routes.
     pub(crate) tree: Tree,

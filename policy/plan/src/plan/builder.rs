@@ -118,11 +118,6 @@ impl PlanBuilder {
 
     /// Gives a health to the versions of the service that is added next.
     pub fn monitor(&mut self, service: MonitoredService) {
-        if service.has_takeovers() {
-            self.plan
-                .split_failovers
-                .push(self.plan.services.len() as u32);
-        }
         let all = &mut self.plan.monitoring;
         all.resize(self.plan.services.len(), None);
         all.push(Some(Arc::new(service)));

@@ -14,7 +14,7 @@ use crate::vocabulary::Methods;
 const MAX_HOST: usize = 253;
 
 /// The trees of all hosts. The node number 0 means "none".
-#[derive(Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(super) struct Paths {
     pub(super) text: String,
     /// The root node of each host name in lower case, in the scope of its [`Tree`].
@@ -66,7 +66,7 @@ pub(crate) struct AskedMethod {
 }
 
 /// A child after `{param:regex}`.
-#[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct PatternEdge {
     pub(super) pattern: u32,
     pub(super) node: u32,

@@ -36,7 +36,7 @@ mod tests {
 
     use super::*;
 
-    #[derive(Debug, PartialEq, Serialize, Deserialize)]
+    #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
     struct Table(#[serde(with = "super")] Vec<Record>);
 
     #[test]

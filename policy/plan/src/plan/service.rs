@@ -13,7 +13,7 @@ use crate::vocabulary::{
 };
 
 /// A service as classification needs it. The number of a version is its position in `versions`.
-#[derive(Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct ServicePlan {
     /// Its name.
     pub name: String,
@@ -51,7 +51,7 @@ pub struct ServicePlan {
 }
 
 /// The settings of a service that format 3 has no field for. A filter that ignores them still accepts the policy.
-#[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ServiceExtension {
     /// Which requests reach a candidate that is alone in its major.
     pub new_major: NewMajor,
@@ -75,7 +75,7 @@ pub struct SharedColorSource {
 }
 
 /// The cookie of minted units.
-#[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MintPlan {
     /// Its name.
     pub cookie: String,
@@ -88,7 +88,7 @@ pub struct MintPlan {
 }
 
 /// The names of headers that upstreams get, in lower case.
-#[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HeaderNames {
     /// The header with the color.
     pub color: String,
@@ -99,7 +99,7 @@ pub struct HeaderNames {
 }
 
 /// The names in `Vary`, separated by commas. Empty for none.
-#[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct VaryPlan {
     /// While the candidate has some of the users.
     pub with_rollout: String,
@@ -108,7 +108,7 @@ pub struct VaryPlan {
 }
 
 /// A version as classification needs it.
-#[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct VersionPlan {
     /// Its name in the policy.
     pub name: String,
@@ -123,7 +123,7 @@ pub struct VersionPlan {
 }
 
 /// The candidate's share.
-#[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RolloutPlan {
     /// The version that is released.
     pub candidate: u8,
@@ -134,7 +134,7 @@ pub struct RolloutPlan {
 }
 
 /// A layer: which experiment a unit is in, if any.
-#[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LayerPlan {
     /// The seed for hashing units.
     pub seed: Seed,
@@ -147,7 +147,7 @@ pub struct LayerPlan {
 }
 
 /// An experiment: which group a unit is in.
-#[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ExperimentPlan {
     /// The seed for hashing units.
     pub seed: Seed,
@@ -158,7 +158,7 @@ pub struct ExperimentPlan {
 }
 
 /// A group of an experiment.
-#[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GroupPlan {
     /// `experiment=group`.
     pub label: String,

@@ -10,7 +10,7 @@ use super::records::{self, Record};
 ///
 /// The buckets contain the entries, not their numbers: that saves one fetch from memory, which is most of
 /// the cost of a lookup in a large plan.
-#[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct LabelTable {
     /// Scope, start and length of the label, value. A bucket with the value 0 is empty.
     #[serde(with = "records")]

@@ -33,7 +33,7 @@ const FIRST_OPEN: Millis = Millis::from_secs(5);
 const LONGEST_OPEN: Millis = Millis::from_secs(300);
 
 /// The state of a cluster's breaker, for display.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, serde::Deserialize, JsonSchema)]
 pub struct CircuitState {
     /// The Envoy cluster.
     pub cluster_name: String,

@@ -33,7 +33,7 @@ pub struct Guardrail {
 }
 
 /// The limits of a value. It must keep to all that are given.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Serialize, JsonSchema)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct GuardrailLimits {
     /// The highest value.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -94,7 +94,7 @@ pub enum GuardrailState {
 }
 
 /// A guardrail of a release as it is now.
-#[derive(Debug, Clone, PartialEq, Serialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct GuardrailStatus {
     /// Its name.
     pub name: String,

@@ -3,14 +3,38 @@
 
 use std::collections::BTreeMap;
 
+use ombre_plan::outcomes::ExpectedChange;
 use ombre_plan::share::Share;
 
 use super::{Attempt, Circumstances, Fleet, Member, Proposal, ReleaseSpec};
 use crate::duration::Moment;
 use crate::machine::{Beginning, EarlierRelease, Event, HostStatus, MovedBy, PhaseName, Release};
+use crate::settings::Terms;
 
 /// How many earlier releases of a service are kept.
 const MOST_EARLIER: usize = 8;
+
+/// Everything that releases follow. Evidence comes with each [`Tick`](super::Tick).
+#[derive(Debug, Clone, Default)]
+pub struct Desired {
+    /// By service, the release that the policy has.
+    pub specs: BTreeMap<String, ReleaseSpec>,
+    /// By service. A rollback that is under way keeps its spec, but follows these.
+    pub terms: BTreeMap<String, ServiceTerms>,
+    /// By service, what is known of the hosts of its candidate until the next tick.
+    pub hosts: BTreeMap<String, HostStatus>,
+}
+
+/// What the policy and the slots say about a service beside the spec of its release.
+#[derive(Debug, Clone, Default)]
+pub struct ServiceTerms {
+    /// Such as its deadline.
+    pub terms: Terms,
+    /// The changes that are declared for its build.
+    pub declared: Vec<ExpectedChange>,
+    /// The names of its versions in messages, where they differ from the policy's.
+    pub names: Option<Attempt>,
+}
 
 /// What a new policy means for the releases.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -21,16 +45,23 @@ pub struct Reconciled {
     pub waiting: Vec<String>,
 }
 
+impl From<BTreeMap<String, ReleaseSpec>> for Desired {
+    fn from(specs: BTreeMap<String, ReleaseSpec>) -> Self {
+        Self {
+            specs,
+            ..Self::default()
+        }
+    }
+}
+
 impl Fleet {
-    /// Follows the releases of a policy. Calling it again with the same specs changes nothing.
+    /// Follows the releases of a policy. Calling it again with the same input changes nothing.
     ///
     /// Releases that begin or resume are members at once, so that the first decisions after a restart
     /// are those of all of them; [`Fleet::accept`] takes over their proposals as usual.
-    pub fn reconcile(
-        &mut self,
-        specs: &BTreeMap<String, ReleaseSpec>,
-        circumstances: &Circumstances,
-    ) -> Reconciled {
+    pub fn reconcile(&mut self, desired: &Desired, circumstances: &Circumstances) -> Reconciled {
+        let specs = &desired.specs;
+        self.hosts.clone_from(&desired.hosts);
         let mut reconciled = Reconciled::default();
         self.retire(specs, &mut reconciled);
         let mut resumed = Vec::new();
@@ -62,7 +93,23 @@ impl Fleet {
         }
         self.note_edits(circumstances, &mut reconciled);
         reconciled.proposals = self.with_groups(reconciled.proposals, circumstances);
+        self.follow_terms(&desired.terms);
         reconciled
+    }
+
+    fn follow_terms(&mut self, all: &BTreeMap<String, ServiceTerms>) {
+        let none = ServiceTerms::default();
+        for (service, member) in &mut self.members {
+            let own = all.get(service).unwrap_or(&none);
+            member.terms = own.terms;
+            // A release that began under an earlier version of ombre keeps its settings.
+            if member.terms.has_default_json && !member.release.record.has_default_json {
+                member.terms.compares_json = false;
+                member.terms.tolerates_blank_json = false;
+            }
+            member.declare(&own.declared);
+            member.names.clone_from(&own.names);
+        }
     }
 
     /// Makes releases dormant whose service is not in the policy. A fail-back under way ends first.

@@ -65,7 +65,9 @@ impl Run {
 
     fn follow(&mut self, specs: &Specs) -> Reconciled {
         self.second += 1;
-        let reconciled = self.fleet.reconcile(specs, &self.circumstances());
+        let reconciled = self
+            .fleet
+            .reconcile(&specs.clone().into(), &self.circumstances());
         for proposal in &reconciled.proposals {
             self.fleet.accept(proposal);
         }
@@ -305,20 +307,35 @@ fn release_that_was_not_stored_begins_again() {
     let mut fleet = Fleet::default();
     let circumstances = Run::default().circumstances();
     let specs = shop(spec("v2", 10, Ramp::Manual));
-    let begun = fleet.reconcile(&specs, &circumstances).proposals;
+    let begun = fleet
+        .reconcile(&specs.clone().into(), &circumstances)
+        .proposals;
     assert_eq!(begun.len(), 1);
     fleet.discard(&begun[0]);
-    assert_eq!(fleet.reconcile(&specs, &circumstances).proposals, begun);
+    assert_eq!(
+        fleet
+            .reconcile(&specs.clone().into(), &circumstances)
+            .proposals,
+        begun
+    );
 
     // Also the next release of a paused service, which waits.
     let mut run = Run::of(spec("v2", 10, Ramp::Manual));
     run.command(Command::Pause);
     let next = shop(spec("v3", 50, Ramp::Manual));
     let circumstances = run.circumstances();
-    let begun = run.fleet.reconcile(&next, &circumstances).proposals;
+    let begun = run
+        .fleet
+        .reconcile(&next.clone().into(), &circumstances)
+        .proposals;
     assert_eq!(begun[0].after.phase.share(), Share::ZERO);
     run.fleet.discard(&begun[0]);
-    assert_eq!(run.fleet.reconcile(&next, &circumstances).proposals, begun);
+    assert_eq!(
+        run.fleet
+            .reconcile(&next.clone().into(), &circumstances)
+            .proposals,
+        begun
+    );
 }
 
 #[test]

@@ -246,8 +246,9 @@ pub enum AbortReason {
 }
 
 /// Which version takes writes from the candidate's share of the traffic.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, JsonSchema)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema, strum::Display)]
 #[serde(rename_all = "snake_case")]
+#[strum(serialize_all = "snake_case")]
 pub enum WriteOwner {
     /// The candidate.
     Candidate,

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use ombre_language::experiments::ExperimentSpec;
 use ombre_language::interventions::{Intervention, InterventionError, Signature};
-use ombre_language::policy::{HealthRecords, SlotTables};
+use ombre_language::policy::HealthRecords;
 use ombre_plan::experiments::UnitKey;
 use ombre_release::builds::Slots;
 use ombre_runtime::store::access::StoreUnavailable;
@@ -64,7 +64,12 @@ impl Publisher {
         }
         let slots = spec.decided(&active.compiled.slots, decided);
         let history = BTreeMap::from([(spec.service.clone(), vec![entry])]);
-        Ok(self.replan(&mut state, &active, &slots, history)?)
+        Ok(self.replace(
+            &mut state,
+            &active,
+            active.compiled.replanned(&slots),
+            history,
+        )?)
     }
 
     /// Stores the next slots of these services with their history entries, and publishes them. They were made under `seen`.
@@ -89,7 +94,7 @@ impl Publisher {
             tables.builds.insert(service.clone(), slots);
             history.insert(service, Vec::from_iter(entry));
         }
-        Ok(self.replan(&mut state, &active, &tables, history)?)
+        Ok(self.replace(&mut state, &active, seen.replanned(&tables), history)?)
     }
 
     /// Stores the next health records with their alerts, and publishes the takeovers. They were made under `seen`. Returns
@@ -108,9 +113,7 @@ impl Publisher {
             before: None,
             limit: u32::try_from(own.len()).unwrap_or(u32::MAX),
         }));
-        let mut tables = seen.slots.clone();
-        tables.health = records;
-        self.replan(&mut state, &active, &tables, alerts)?;
+        self.replace(&mut state, &active, seen.with_health(&records), alerts)?;
         let stored = |query| self.store.read(|store| store.history(query));
         let stored = queries.iter().filter_map(|query| stored(query).ok());
         Ok(stored.flat_map(|newest| newest.into_iter().rev()).collect())
@@ -122,14 +125,13 @@ impl Publisher {
         active.ok_or(BuildsError::Outdated)
     }
 
-    fn replan(
+    fn replace(
         &self,
         state: &mut State,
         active: &ActivePolicy,
-        slots: &SlotTables,
+        compiled: Compiled,
         history: BTreeMap<String, Vec<NewEntry>>,
     ) -> Result<(), StoreUnavailable> {
-        let compiled = active.compiled.replanned(slots);
         let history = OverridesChange {
             entries: state.overrides.clone(),
             history,

@@ -5,6 +5,7 @@ use ombre_language::decisions::ServiceDecisions;
 use ombre_language::problem::Problem;
 use ombre_plan::document::{Kind, open};
 use ombre_plan::share::Share;
+use ombre_release::health::VersionRecord;
 use ombre_store::{HistoryQuery, Store};
 use proptest::prelude::*;
 use serde_json::json;
@@ -431,4 +432,30 @@ proptest! {
             prop_assert_eq!(inside, table);
         }
     }
+}
+
+#[test]
+fn health_is_published_without_deriving_the_policy_again() {
+    let dir = tempfile::tempdir().unwrap();
+    let (_, publisher, _) = start(dir.path());
+    publish(
+        &publisher,
+        &format!("{}    degrade: {{}}\n", text("canary")),
+    );
+    let compiled = || publisher.status().active.unwrap().compiled;
+    let before = compiled();
+    let mut record = VersionRecord::default();
+    record.asked_keys.push(7);
+    let records = [("shop".to_owned(), [("v2".to_owned(), record)].into())];
+    publisher
+        .publish_health(&before, records.into(), BTreeMap::new())
+        .unwrap();
+
+    let after = compiled();
+    assert!(Arc::ptr_eq(&before.policy, &after.policy));
+    assert_ne!(after.fingerprint, before.fingerprint);
+    assert_eq!(
+        after.fingerprint,
+        before.replanned(&after.slots).fingerprint
+    );
 }

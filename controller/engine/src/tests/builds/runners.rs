@@ -125,7 +125,7 @@ impl World {
             let now = self.fixture.engine.now();
             self.fixture
                 .engine
-                .jobs
+                .runners
                 .heartbeats
                 .hear("api", job.build, now);
         }

@@ -1,15 +1,16 @@
 //! What is wrong with Envoys.
 
+use ombre_api::envoys::Readable;
 use ombre_api::timestamp::{date, short_time, span};
-use ombre_delivery::envoys::{FilterRelease, OLDEST_FILTER, Presence, RefusedVersion};
-use ombre_delivery::policies::published::Readable;
+use ombre_api::xds::RefusedVersion;
+use ombre_delivery::envoys::{FilterRelease, OLDEST_FILTER, Presence};
 use ombre_plan::document::Revision;
 
 use super::Attention;
-use crate::api::envoy_views::EnvoyView;
+use crate::api::envoy_views::ComparedEnvoy;
 
 /// Every Envoy that does not do what was decided, each with what to do.
-pub(super) fn all(envoys: &[EnvoyView]) -> Vec<Attention> {
+pub(super) fn all(envoys: &[ComparedEnvoy]) -> Vec<Attention> {
     let mut found: Vec<Attention> = envoys.iter().flat_map(of_one).collect();
     found.extend(ahead(envoys));
     found.extend(outdated(envoys));
@@ -17,7 +18,7 @@ pub(super) fn all(envoys: &[EnvoyView]) -> Vec<Attention> {
     found
 }
 
-fn of_one(view: &EnvoyView) -> Vec<Attention> {
+fn of_one(view: &ComparedEnvoy) -> Vec<Attention> {
     let envoy = &view.envoy;
     let name = envoy.id.to_string();
     let mut texts = Vec::new();
@@ -66,7 +67,7 @@ fn of_one(view: &EnvoyView) -> Vec<Attention> {
 }
 
 /// The Envoys that ignore what this controller publishes.
-fn ahead(envoys: &[EnvoyView]) -> Option<Attention> {
+fn ahead(envoys: &[ComparedEnvoy]) -> Option<Attention> {
     let ahead = envoys.iter().filter(|view| view.envoy.ahead);
     let revisions = ahead.clone().flat_map(|view| {
         let (received, applied) = (view.envoy.received, view.envoy.applied);
@@ -82,7 +83,7 @@ fn ahead(envoys: &[EnvoyView]) -> Option<Attention> {
 }
 
 /// The Envoys whose filter has another document format. Those that left need nothing.
-fn outdated(envoys: &[EnvoyView]) -> Option<Attention> {
+fn outdated(envoys: &[ComparedEnvoy]) -> Option<Attention> {
     let envoys = envoys.iter().map(|view| &view.envoy);
     let outdated =
         envoys.filter(|envoy| envoy.reads == Readable::Nothing && envoy.presence != Presence::Left);
@@ -95,7 +96,7 @@ fn outdated(envoys: &[EnvoyView]) -> Option<Attention> {
 }
 
 /// The Envoys whose filter reads the documents, and may ignore a part of them.
-fn unsupported(envoys: &[EnvoyView]) -> Option<Attention> {
+fn unsupported(envoys: &[ComparedEnvoy]) -> Option<Attention> {
     let serving = envoys
         .iter()
         .map(|view| &view.envoy)
@@ -120,10 +121,10 @@ mod tests {
 
     use super::*;
 
-    fn view(name: &str, change: impl FnOnce(&mut Envoy)) -> EnvoyView {
+    fn view(name: &str, change: impl FnOnce(&mut Envoy)) -> ComparedEnvoy {
         let mut envoy = Envoy::named(name);
         change(&mut envoy);
-        EnvoyView::runs(envoy, "shop with 10% for the candidate, not 20%")
+        ComparedEnvoy::runs(envoy, "shop with 10% for the candidate, not 20%")
     }
 
     #[test]

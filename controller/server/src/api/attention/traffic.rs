@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use ombre_api::services::BreakerView;
 use ombre_api::timestamp;
-use ombre_engine::{BreakerView, ReleaseSnapshot};
+use ombre_engine::ReleaseSnapshot;
 use ombre_language::decisions::VersionTraffic;
 use ombre_language::policy::Policy;
 

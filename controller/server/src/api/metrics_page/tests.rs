@@ -1,9 +1,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use ombre_api::sources::SourceStatus;
 use ombre_delivery::envoys::{Behind, EnvoyCounts};
-use ombre_engine::{ALERTS, HOLDS, ReleaseMetrics, ReleaseSnapshot, Running, ServiceView};
-use ombre_evidence::collector::SourceStatus;
+use ombre_engine::{ALERTS, HOLDS, ReleaseMetrics, ReleaseSnapshot, ServiceView};
 use ombre_plan::share::Share;
 use ombre_release::duration::{Millis, Moment};
 use ombre_release::machine::{
@@ -31,7 +31,6 @@ fn release(service: &str, held_by: &[&'static str], metrics: ReleaseMetrics) -> 
         since: AT,
         why: String::new(),
         needs_person: Vec::new(),
-        envoys: Running::default(),
         group: None,
         local_breaker: None,
         guarded: true,

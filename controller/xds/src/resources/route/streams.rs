@@ -1,7 +1,6 @@
 //! The copies of a route for each kind of request. Nothing in a request need say that its response is a stream, so every
 //! timeout ends when the response begins.
 
-use crate::proto;
 use std::cmp::max_by_key;
 
 use envoy_types::pb::envoy::config::common::mutation_rules::v3::{HeaderMutation, header_mutation};
@@ -13,6 +12,7 @@ use envoy_types::pb::envoy::r#type::matcher::v3::string_matcher::MatchPattern;
 use ombre_release::duration::Millis;
 
 use super::{absent, header, present, set};
+use crate::proto;
 use crate::resources::proto::{STREAMS, duration, matcher};
 
 /// How long a shadow's copy may take.

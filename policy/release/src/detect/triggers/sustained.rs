@@ -12,7 +12,7 @@ use crate::wilson;
 /// seconds for years, so one look at 99 % is not enough.
 const SURELY_ABOVE: f64 = 9.0;
 /// The same for a ratio that is above its limit at 99 % confidence, and above that of the stable version. `every_day`
-/// in `tests/release_simulation.rs` shows what it takes.
+/// in `tests/triggers.rs` shows what it takes.
 const SURELY_WORSE: Certain = Certain {
     errors: 15.0,
     slow: 16.0,

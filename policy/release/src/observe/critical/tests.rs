@@ -61,7 +61,10 @@ impl Run {
             unseen: 0,
             outside: Outside::default(),
         };
-        let begun = fleet.reconcile(&[("shop".to_owned(), spec())].into(), &circumstances);
+        let begun = fleet.reconcile(
+            &BTreeMap::from([("shop".to_owned(), spec())]).into(),
+            &circumstances,
+        );
         begun.proposals.iter().for_each(|it| fleet.accept(it));
         Self {
             fleet,

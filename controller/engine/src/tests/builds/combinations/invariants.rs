@@ -73,7 +73,7 @@ impl World {
         let (_, traffic) = active
             .compiled
             .policy
-            .traffic(&active.decided.decisions)
+            .traffic(&active.decided.decisions, &active.compiled.slots.health)
             .next()
             .unwrap();
         for part in &traffic {

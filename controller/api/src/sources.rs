@@ -1,13 +1,13 @@
 //! A source of evidence: its kind, and how it answered.
 
 use ombre_release::duration::Moment;
-
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 const FILTER: &str = "filter";
 const PUSHED: &str = "pushed";
 
+/// Where evidence comes from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SourceKind<'a> {
     /// The reports of filters.
@@ -19,7 +19,7 @@ pub enum SourceKind<'a> {
 }
 
 /// How a source answered the last time.
-#[derive(Clone, Debug, Serialize, ToSchema)]
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct SourceStatus {
     /// Its address; `pushed` for what Envoys push, `filter` for what their filters report.
     pub url: String,
@@ -35,7 +35,8 @@ pub struct SourceStatus {
 }
 
 impl SourceStatus {
-    pub(super) fn new(kind: SourceKind<'_>) -> Self {
+    /// A source that has not answered yet.
+    pub fn new(kind: SourceKind<'_>) -> Self {
         let url = match kind {
             SourceKind::Filter => FILTER,
             SourceKind::Pushed => PUSHED,
@@ -60,7 +61,7 @@ impl SourceStatus {
     }
 
     /// Whether it is configured or has sent something. Envoys need not push, and filters need not report.
-    pub(super) fn is_in_use(&self) -> bool {
+    pub fn is_in_use(&self) -> bool {
         self.answered.is_some() || matches!(self.kind(), SourceKind::Polled(_))
     }
 }

@@ -1,27 +1,27 @@
 //! The ramp that the policy plans for a release, as data: the console draws it as a ladder.
 
 use ombre_release::machine::{MovePolicy, Ramp};
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 /// The planned ramp of a release.
-#[derive(Serialize, ToSchema)]
-pub(super) struct RampView {
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct RampView {
     /// The steps, ascending.
-    steps: Vec<StepView>,
+    pub steps: Vec<StepView>,
     /// The minimum time at each step. `null` when only commands raise the share.
-    hold_ms: Option<u64>,
+    pub hold_ms: Option<u64>,
     /// The percentage of users whose requests are mirrored before the first step. `null` without a shadow step.
-    shadow: Option<f64>,
+    pub shadow: Option<f64>,
 }
 
 /// One step of a ramp.
-#[derive(Serialize, ToSchema)]
-struct StepView {
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct StepView {
     /// The candidate's share, in percent, named as in the policy.
-    weight: f64,
+    pub weight: f64,
     /// Whether the ramp waits for an approval before it leaves this step.
-    needs_approval: bool,
+    pub needs_approval: bool,
 }
 
 impl From<&MovePolicy> for RampView {
