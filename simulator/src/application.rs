@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use serde_json::Value;
 
+use super::clients::Client;
 use super::slot::{FIRST_BUILD, Slot};
 
 /// The body of every page of the model shop.
@@ -37,6 +38,16 @@ pub struct Call {
     pub headers: Vec<(&'static str, String)>,
     /// Whether it lacks its user's `x-user-id`.
     pub is_anonymous: bool,
+    /// Replaces the user of its visit.
+    pub sender: Option<Sender>,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub struct Sender {
+    pub client: Client,
+    /// The position of its Envoy. Without one, the load balancer chooses.
+    pub envoy: Option<usize>,
+    pub patience_ms: u64,
 }
 
 /// A request as a build receives it.
@@ -60,6 +71,23 @@ pub struct Response {
     /// Adds to the time that the server takes for any request.
     pub delay_ms: u64,
     pub end: ResponseEnd,
+    pub delivery: Delivery,
+    /// Whether a fault has hit it, whatever its status.
+    pub is_faulty: bool,
+}
+
+/// How Envoy gets a response.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Delivery {
+    Direct,
+    /// At the second attempt, by the route's own retry policy.
+    Retried,
+    /// It gets no connection.
+    Refused,
+    /// The upstream closes the connection after the head.
+    Reset,
+    /// From this cluster, whichever the filter has chosen.
+    Misrouted(&'static str),
 }
 
 /// What follows the body.
@@ -107,6 +135,7 @@ impl Call {
             path: path.into(),
             headers: Vec::new(),
             is_anonymous: false,
+            sender: None,
         }
     }
 
@@ -154,6 +183,8 @@ impl Response {
             body: Cow::Borrowed(&[]),
             delay_ms: 0,
             end: ResponseEnd::EndOfStream,
+            delivery: Delivery::Direct,
+            is_faulty: false,
         }
     }
 

@@ -10,6 +10,9 @@ mod idle_home;
 mod members;
 mod new_room;
 mod operators;
+mod populations;
+mod rollouts;
+mod scoreboard;
 mod shared_faults;
 mod verdicts;
 

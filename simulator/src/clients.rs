@@ -198,8 +198,22 @@ impl Clients {
         }
     }
 
-    pub fn headers(&mut self, request: Request) -> Vec<(&'static str, String)> {
-        let call = self.call(request);
+    /// Changes the users' requests per second from now on.
+    pub fn set_rate(&mut self, rate: f64, now_ms: u64) {
+        if rate != self.traffic.rate {
+            self.traffic.rate = rate;
+            self.next_ms = now_ms as f64 - 1000.0 * self.random.fraction().ln() / rate;
+        }
+    }
+
+    /// The headers of a request. An application may also give it another sender.
+    pub fn headers(&mut self, request: &mut Request) -> Vec<(&'static str, String)> {
+        let call = self.call(*request);
+        if let Some(sender) = call.sender {
+            request.client = sender.client;
+            request.envoy = sender.envoy.unwrap_or(request.envoy);
+            request.patience_ms = sender.patience_ms;
+        }
         let mut headers = vec![
             (":method", call.method.to_owned()),
             (":path", call.path),

@@ -13,7 +13,7 @@ use ombre_plan::active::PlanSnapshot;
 use ombre_plan::protection::RescuePair;
 use parking_lot::Mutex;
 
-use super::application::{Response, ResponseEnd};
+use super::application::{Delivery, Response, ResponseEnd};
 use super::clients::{Client, Request};
 use super::host::{Breakers, Host, Thread};
 use super::peers;
@@ -25,9 +25,10 @@ use super::upstreams::{Reply, Upstreams};
 const ROUTE_TIMEOUT: u64 = 15_000;
 const PROBE_TIMEOUT: u64 = 5000;
 const CONNECT_TIMEOUT: u64 = 5000;
-// Envoy's response flags UT, UF and DC.
+// Envoy's response flags UT, UF, UC and DC.
 const TIMED_OUT: u64 = 1 << 2;
 const UNREACHABLE: u64 = 1 << 5;
+const RESET: u64 = 1 << 6;
 const CLIENT_GONE: u64 = 1 << 14;
 
 pub struct Envoy {
@@ -124,6 +125,10 @@ impl Envoy {
             |slot| upstreams.respond(slot, request, || host.upstream_headers(), callee);
         let (mut reply, mut response) = respond(slot);
         let mut attempt = Attempt::of(reply, ROUTE_TIMEOUT);
+        if let Some(cluster) = host.shadow_cluster() {
+            let (mirrored, _) = respond(Slot::named(&cluster));
+            self.count_mirrored(&cluster, Attempt::of(mirrored, ROUTE_TIMEOUT));
+        }
         // Other failures take next to no time.
         let waited = if reply == Reply::ConnectTimeout {
             CONNECT_TIMEOUT
@@ -150,7 +155,16 @@ impl Envoy {
         // A stream that hangs has sent its head. Envoy answers by itself if the upstream has sent nothing in time.
         let response = response
             .filter(|it| it.status == attempt.status || it.end == ResponseEnd::Hang)
-            .unwrap_or_else(|| Response::page(attempt.status));
+            .unwrap_or_else(|| Response {
+                is_faulty: attempt.status != 200,
+                ..Response::page(attempt.status)
+            });
+        match response.delivery {
+            Delivery::Direct | Delivery::Refused => {}
+            Delivery::Retried => host.attempts += 1,
+            Delivery::Reset => host.flags |= RESET,
+            Delivery::Misrouted(cluster) => drop(host.cluster.replace(cluster.to_owned())),
+        }
         let has_head = status.is_some() || response.end == ResponseEnd::Hang;
         host.response = has_head.then(|| response.clone());
         if let Some(cluster) = self
@@ -162,15 +176,7 @@ impl Envoy {
             cluster.begin();
         }
         let stream = Stream {
-            end: match host.flags {
-                CLIENT_GONE => End::ClientGone,
-                TIMED_OUT => End::TimedOut,
-                UNREACHABLE => End::Unreachable,
-                _ => End::Response {
-                    status: attempt.status,
-                    after_ms: attempt.after,
-                },
-            },
+            end: attempt.end(host.flags),
             service: service.name.clone(),
             client: request.client,
             host,
@@ -183,6 +189,7 @@ impl Envoy {
             status,
             latency_ms: attempt.after.min(patience),
             is_overloaded: attempt.is_overloaded,
+            is_faulty: response.is_faulty || status.is_none(),
         };
         (exchange, response.delayed(exchange.latency_ms))
     }
@@ -259,6 +266,14 @@ impl Envoy {
         }
     }
 
+    /// Only Envoy's statistics see a mirrored request.
+    fn count_mirrored(&self, cluster: &str, attempt: Attempt) {
+        if let Some(cluster) = self.statistics.lock().clusters.get_mut(cluster) {
+            cluster.begin();
+            cluster.end(attempt.end(attempt.flags));
+        }
+    }
+
     fn decide(&mut self, plan: &PlanSnapshot, host: &Host) {
         let position = host.id as usize % self.workers.len();
         let worker = &mut self.workers[position];
@@ -292,6 +307,19 @@ impl Attempt {
             flags,
             after,
             is_overloaded: matches!(reply, Reply::Overloaded { .. }),
+        }
+    }
+
+    /// How Envoy's statistics count it, if its stream ends with these flags.
+    const fn end(self, flags: u64) -> End {
+        match flags {
+            CLIENT_GONE => End::ClientGone,
+            TIMED_OUT => End::TimedOut,
+            UNREACHABLE => End::Unreachable,
+            _ => End::Response {
+                status: self.status,
+                after_ms: self.after,
+            },
         }
     }
 }

@@ -77,6 +77,11 @@ impl Host {
             .collect()
     }
 
+    /// The cluster that gets a copy of the request.
+    pub fn shadow_cluster(&self) -> Option<String> {
+        self.edits.borrow().get("x-ombre-shadow")?.clone()
+    }
+
     /// Whether the filter has asked the router for a second attempt after this status.
     pub fn retries(&self, status: u16) -> bool {
         let edits = self.edits.borrow();

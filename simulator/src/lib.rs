@@ -7,7 +7,8 @@
 //! A seed draws a [`Scenario`](scenario::Scenario). The [`world`] plays it and keeps a [`trace`] of what clients and
 //! upstreams saw, against which the [`guarantees`] are checked. Each run leaves an [`outcome`], and a [`comparison`] of
 //! those shows what a commit has changed. A seed that breaks a guarantee is written out in `cases`. The cases of verdicts
-//! bring an [`application`], whose responses have headers and bodies.
+//! bring an [`application`], whose responses have headers and bodies. A [`Run`](world::Run) is played step by step instead,
+//! with a [`population`] that its caller changes, as the [`scoreboard`] does.
 #![expect(missing_docs, reason = "only its own program and tests use it")]
 #![expect(
     clippy::indexing_slicing,
@@ -29,11 +30,13 @@ pub mod outcome;
 pub mod peers;
 pub mod pipeline;
 mod policy;
+pub mod population;
 pub mod queues;
 pub mod random;
 #[cfg(test)]
 mod replay;
 pub mod scenario;
+pub mod scoreboard;
 mod slot;
 pub mod statistics;
 pub mod sweep;

@@ -1,13 +1,15 @@
-//! The program behind `bench/run incidents` and `bench/run compare`.
+//! The program behind `bench/run incidents`, `compare` and `scoreboard`.
 
 use std::fs;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, ensure};
-use clap::Parser;
+use clap::{Parser, ValueEnum};
 use ombre_simulator::comparison::Comparison;
 use ombre_simulator::outcome::Outcome;
+use ombre_simulator::scenario::{Scenario, Setup};
+use ombre_simulator::scoreboard;
 use ombre_simulator::sweep::{parse_seeds, sweep};
 
 #[derive(Parser)]
@@ -16,6 +18,16 @@ enum Command {
     Incidents {
         #[arg(value_name = "FROM..TO", value_parser = parse_seeds, default_value = "8..100")]
         seeds: Range<u64>,
+    },
+    /// Print what clients lose in each kind of world.
+    Scoreboard {
+        #[arg(value_name = "FROM..TO", value_parser = parse_seeds, default_value = "0..20")]
+        seeds: Range<u64>,
+        /// Only the rows whose names contain this.
+        #[arg(default_value = "")]
+        row: String,
+        #[arg(value_enum, default_value_t = Policy::Init)]
+        policy: Policy,
     },
     /// Write the outcome of each drawn incident to a file.
     Record {
@@ -33,6 +45,16 @@ enum Command {
     },
 }
 
+/// How the policy differs from the one that `ombre init --canary` writes.
+#[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
+enum Policy {
+    Init,
+    /// A cap of 10%.
+    Cap,
+    NoDeadline,
+    Statistics,
+}
+
 fn main() -> Result<()> {
     match Command::parse() {
         Command::Incidents { seeds } => {
@@ -41,6 +63,21 @@ fn main() -> Result<()> {
                 sweep.passes(),
                 "these seeds break a guarantee: {:?}",
                 sweep.failed()
+            );
+        }
+        Command::Scoreboard { seeds, row, policy } => {
+            let setup = Scenario {
+                setup: match policy {
+                    Policy::Init | Policy::Cap => Setup::Init,
+                    Policy::NoDeadline => Setup::NoDeadline,
+                    Policy::Statistics => Setup::Statistics,
+                },
+                cap: (policy == Policy::Cap).then_some(10),
+                ..Scenario::default()
+            };
+            ensure!(
+                scoreboard::print(&seeds, &row, &setup),
+                "no row has `{row}` in its name: omit it to see all rows"
             );
         }
         Command::Record { seeds, file } => {

@@ -10,6 +10,7 @@ use super::trace::{JobTrace, ServiceTrace, Trace};
 /// The exit codes of `ombre release` that are verdicts.
 pub const PROMOTED: u8 = 0;
 pub const REFUSED: u8 = 2;
+pub const STALLED: u8 = 3;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Outcome {

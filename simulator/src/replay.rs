@@ -164,7 +164,7 @@ impl Site {
     }
 
     async fn send(self: Arc<Self>, request: Request, envoy: SocketAddr) {
-        let headers = self.clients.lock().headers(request);
+        let headers = self.clients.lock().headers(&mut { request });
         let value = |name| &headers.iter().find(|it| it.0 == name).unwrap().1;
         let mut sent = Ask::new(value(":method"), value(":path")).host(&self.service.name);
         for (name, value) in headers.iter().filter(|(name, _)| !name.starts_with(':')) {

@@ -30,6 +30,8 @@ pub struct Scenario {
     pub cap: Option<u8>,
     /// The seconds at which the trace keeps the status of all releases.
     pub snapshots: Vec<u64>,
+    /// Whether the controller reads the Envoys' statistics, even if they are not the evidence.
+    pub has_admin_addresses: bool,
     /// Whether the trace keeps what `ombre record` would write.
     pub is_recorded: bool,
 }
@@ -307,6 +309,10 @@ impl Scenario {
             duration,
             ..self.clone()
         }
+    }
+
+    pub fn is_scraped(&self) -> bool {
+        self.has_admin_addresses || self.setup == Setup::Statistics
     }
 
     /// The service that has the slots of v2, if v2 is a member.

@@ -39,7 +39,8 @@ impl Cluster {
     }
 
     pub fn end(&mut self, end: End) {
-        self.active -= 1;
+        // A cluster may have been added after the request began.
+        self.active = self.active.saturating_sub(1);
         match end {
             End::Response { status, after_ms } => {
                 self.count(status);
@@ -47,7 +48,7 @@ impl Cluster {
             }
             End::Unreachable => {
                 // Envoy counts a request once it has a connection for it.
-                self.begun -= 1;
+                self.begun = self.begun.saturating_sub(1);
                 self.count(503);
             }
             End::TimedOut => {

@@ -78,7 +78,8 @@ pub fn select(
     selected.into_inner()
 }
 
-fn for_each(seeds: impl Iterator<Item = u64> + Send, work: impl Fn(u64) + Sync) {
+/// Works on all cores.
+pub fn for_each(seeds: impl Iterator<Item = u64> + Send, work: impl Fn(u64) + Sync) {
     let seeds = Mutex::new(seeds);
     thread::scope(|scope| {
         for _ in 0..thread::available_parallelism().unwrap().get() {

@@ -8,7 +8,11 @@ use crate::{cases, generator, world};
 
 /// The seeds of a long test, which `OMBRE_SEEDS=FROM..TO` replaces.
 pub(crate) fn seeds() -> Range<u64> {
-    std::env::var("OMBRE_SEEDS").map_or(8..100, |it| parse_seeds(&it).unwrap())
+    seeds_or(8..100)
+}
+
+pub(crate) fn seeds_or(usual: Range<u64>) -> Range<u64> {
+    std::env::var("OMBRE_SEEDS").map_or(usual, |it| parse_seeds(&it).unwrap())
 }
 
 #[test]

@@ -64,6 +64,8 @@ pub struct Exchange {
     pub latency_ms: u64,
     /// Whether it was lost because its slot was full.
     pub is_overloaded: bool,
+    /// Whether its client has met a fault. An application may hide one behind any status.
+    pub is_faulty: bool,
 }
 
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -142,6 +144,7 @@ impl Exchange {
             status: Some(status),
             latency_ms: 0,
             is_overloaded: false,
+            is_faulty: true,
         }
     }
 

@@ -1,6 +1,6 @@
 //! The slots of one service: which build each runs, and how it answers. Times are milliseconds.
 
-use super::application::{Application, Headers, Received, Response, ResponseEnd};
+use super::application::{Application, Delivery, Headers, Received, Response, ResponseEnd};
 use super::clients::{API_READ, CHECKOUT, Client, LONG_POLL, PATHS, Request};
 use super::queues::{ConnectionPool, Queues};
 use super::random::Random;
@@ -210,6 +210,7 @@ impl Upstreams {
             callee: callee.cloned(),
         });
         let reply = match response.end {
+            _ if response.delivery == Delivery::Refused => Reply::Refused,
             ResponseEnd::Hang => Reply::Never,
             ResponseEnd::EndOfStream | ResponseEnd::Trailers(_) => Reply::Status {
                 code: response.status,

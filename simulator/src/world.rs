@@ -1,5 +1,7 @@
 //! Plays a scenario, in steps of 100 ms.
 
+mod run;
+
 use std::collections::BTreeMap;
 use std::iter::from_fn;
 use std::path::PathBuf;
@@ -17,7 +19,7 @@ use ombre_plan::protection::RescuePair;
 use ombre_release::duration::{Millis, Moment};
 use ombre_runtime::event_bus::BusEvent;
 use ombre_runtime::http_clients;
-use ombre_store::{Change, HistoryQuery, Store};
+use ombre_store::{Change, HistoryEntry, HistoryQuery, Store};
 use tokio::sync::broadcast::Receiver;
 
 use super::application::Response;
@@ -31,6 +33,7 @@ use super::random::Random;
 use super::scenario::{Comeback, Scenario, Service, Setup, Slot};
 use super::trace::{Exchange, Second, ServiceTrace, Trace};
 use super::upstreams::Upstreams;
+pub use run::{Hosts, Run};
 
 pub const STEP_MS: u64 = 100;
 /// A run goes on for so many seconds after its last job, in which a rollback can still be reverted.
@@ -56,6 +59,8 @@ struct World<'s> {
     now: u64,
     next_tick: u64,
     peers: Peers,
+    /// The position of an Envoy that polls, but whose reports are lost.
+    unseen: Option<usize>,
     recorder: Option<Receiver<Arc<BusEvent>>>,
     recording: Vec<String>,
 }
@@ -102,7 +107,7 @@ impl<'s> World<'s> {
         let envoys =
             (0..scenario.fleet.envoys).map(|number| Envoy::new(number, scenario.fleet.workers));
         let envoys = Vec::from_iter(envoys);
-        if scenario.setup == Setup::Statistics {
+        if scenario.is_scraped() {
             let names = scenario.services.iter().map(|it| &it.name);
             for cluster in
                 names.flat_map(|it| ["", "_canary", "_v2"].map(|slot| format!("{it}{slot}")))
@@ -161,6 +166,7 @@ impl<'s> World<'s> {
             now: 0,
             next_tick: 0,
             peers,
+            unseen: None,
         }
     }
 
@@ -265,7 +271,7 @@ impl<'s> World<'s> {
         for site in 0..self.sites.len() {
             for mut request in self.sites[site].clients.requests(self.now) {
                 request.envoy = self.balancer.within(0..self.envoys.len() as u64) as usize;
-                let headers = self.sites[site].clients.headers(request);
+                let headers = self.sites[site].clients.headers(&mut request);
                 self.send(site, request, headers);
             }
         }
@@ -348,6 +354,7 @@ impl<'s> World<'s> {
             });
             envoy.report(self.plan.snapshot(), self.now, |bytes| {
                 is_controller_running
+                    && self.unseen != Some(number)
                     && self
                         .inbox
                         .keep(Report::decode(bytes).unwrap(), bytes.len(), ageless())
@@ -402,14 +409,19 @@ impl<'s> World<'s> {
             let document = publisher.documents().subscribe(kind).borrow().clone();
             plan.apply(&document.unwrap().bytes).unwrap();
         }
-        for (service, traffic) in active.compiled.policy.traffic(&active.decided.decisions) {
+        for (service, traffic) in active
+            .compiled
+            .policy
+            .traffic(&active.decided.decisions, &active.compiled.slots.health)
+        {
             let home = traffic.iter().find(|it| it.version == "home");
             site_of(&mut self.sites, service).home_share =
                 home.map_or(0.0, |it| it.share.fraction());
         }
     }
 
-    fn into_trace(self) -> Trace {
+    /// Oldest first.
+    fn history(&self) -> Vec<HistoryEntry> {
         let query = HistoryQuery {
             kind: None,
             service: None,
@@ -417,6 +429,11 @@ impl<'s> World<'s> {
             limit: 1000,
         };
         let history = self.controller.store().read(|store| store.history(&query));
+        history.unwrap().into_iter().rev().collect()
+    }
+
+    fn into_trace(self) -> Trace {
+        let history = self.history();
         let compiled = self.controller.engine.compiled().unwrap();
         let mut trace = Trace {
             revisions: self.revisions,
@@ -428,7 +445,7 @@ impl<'s> World<'s> {
                 .health(&compiled, Detail::Current, |_| true),
             ..Trace::default()
         };
-        for entry in history.unwrap().into_iter().rev() {
+        for entry in history {
             let second = entry.at.since(Moment::from_unix_millis(EPOCH)).get() / 1000;
             trace
                 .timeline
@@ -464,7 +481,7 @@ fn connect(
     inbox: &Arc<OutcomeInbox>,
 ) -> Collector {
     controller.sql("PRAGMA synchronous = off");
-    let scraped = (0..scenario.fleet.envoys).filter(|_| scenario.setup == Setup::Statistics);
+    let scraped = (0..scenario.fleet.envoys).filter(|_| scenario.is_scraped());
     let admins = scraped.map(|envoy| peers.admin(envoy)).collect();
     let collector = Collector::of_envoys(&http_clients::Clients::new(None).unwrap(), admins);
     collector.unwrap().with_outcomes(Arc::clone(inbox))

@@ -4,7 +4,5 @@
 mod healthy_days;
 mod moved_requests;
 mod random;
-mod realistic_worlds;
-mod release_simulation;
-mod release_worlds;
+mod triggers;
 mod user_worlds;

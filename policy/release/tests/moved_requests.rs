@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use ombre_language::compile::compile;
+use ombre_language::compile::{compile, follow_health};
 use ombre_language::decisions::{Decisions, ServiceDecisions};
 use ombre_language::load::load_text;
 use ombre_language::policy::{Policy, SlotTables};
@@ -110,5 +110,33 @@ fn rules_testers_and_freezes_outrank_a_failover() {
             Verdict::Pass => "passed",
         };
         assert_eq!(served, expected, "{name}");
+    }
+}
+
+#[test]
+fn failover_is_written_into_the_plan_of_its_service_alone() {
+    let (_, shop) = POLICY.split_once("services:\n").unwrap();
+    let cart = shop
+        .replace("shop", "cart")
+        .replace("all, path: '", "cart, path: '/cart");
+    let policy = load_text(&[POLICY, &cart].concat()).unwrap().policy;
+    let record = degraded(&policy);
+    let failing = |services: &[&str]| {
+        let mut stored = policy.slots(&SlotTables::default());
+        for service in services {
+            let records = [("v2".to_owned(), record.clone())];
+            stored.health.insert((*service).to_owned(), records.into());
+        }
+        stored
+    };
+    let mut plan = compile(&policy, &failing(&[]));
+    assert_ne!(plan, compile(&policy, &failing(&["cart"])));
+    for (records, changed, expected) in [
+        (&["shop", "cart"][..], "cart", &["cart"][..]),
+        (&["shop", "cart"], "shop", &["shop", "cart"]),
+        (&[], "cart", &["shop"]),
+    ] {
+        follow_health(&mut plan, &policy, &failing(records), |it| it == changed);
+        assert_eq!(plan, compile(&policy, &failing(expected)), "{expected:?}");
     }
 }

@@ -22,11 +22,11 @@ mod ordinary;
 mod pods;
 mod properties;
 mod real_evidence;
-mod scenario;
-mod scoreboard;
 mod shipment;
 pub(crate) mod site;
 mod slowdowns;
+
+use std::ops::Range;
 
 use ombre_plan::share::Share;
 use ombre_release::duration::Millis;
@@ -35,7 +35,6 @@ use ombre_release::machine::{Command, CommandRequest, Event, Expected};
 use ombre_release::samples::Ending::{self, Forbidden, NotFound, Redirect, ServerError};
 
 use crate::random::Random;
-use crate::realistic_worlds::seeds;
 use site::Verdict::{Inconclusive, Promoted, RolledBack, Running};
 use site::{OK, Reply, SERVICE, Site, Verdict, remarked, reply, word};
 
@@ -159,6 +158,15 @@ impl Run {
             self.findings()
         );
     }
+}
+
+/// The seeds of each case. `OMBRE_SEEDS=20..40` tries others.
+fn seeds(usual: Range<u64>) -> Range<u64> {
+    let given = std::env::var("OMBRE_SEEDS").unwrap_or_default();
+    let bound = |text: &str| text.parse().expect("a number");
+    given
+        .split_once("..")
+        .map_or(usual, |(from, to)| bound(from)..bound(to))
 }
 
 fn median(values: impl Iterator<Item = u64>) -> u64 {

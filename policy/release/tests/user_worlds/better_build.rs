@@ -1,110 +1,19 @@
-//! Users move towards the better build. `bench/run scoreboard` runs these worlds with many more seeds.
+//! Users move towards the better build.
 
 use ombre_plan::outcomes::Content;
-use ombre_release::fleet::{Circumstances, Fleet, ReleaseSamples, Tick};
+use ombre_release::fleet::{Circumstances, Desired, Fleet, ReleaseSamples, ServiceTerms, Tick};
 use ombre_release::machine::{Alert, GateCall, GateMoment, GateRule, MovePolicy, OnError, Retry};
 use ombre_release::samples::{Counts, Sample};
 use ombre_release::triggers::Trigger;
 
-use super::scenario::Fault::{
-    Crowded, Dead, Endpoint, Form, GreedyPool, Healthy, Refusals, SlowQuery,
-};
-use super::scoreboard::{End, Kind, Score};
 use super::*;
 
 const ERROR: Reply = reply(ServerError);
-
-pub(super) fn scores(kind: Kind, expected: End) -> impl Iterator<Item = Score> {
-    seeds(0..3).map(move |seed| {
-        let (scenario, score) = kind.play(seed, Site::new(seed, |_, _| {}));
-        assert_eq!(score.end, expected, "seed {seed}: {scenario:?}");
-        score
-    })
-}
 
 /// One second in which the stable build fails this fraction of 20 requests.
 fn stable_fails(run: &mut Run, fraction: f64) {
     run.browse(20.0 * fraction, [OK, ERROR]);
     run.browse(20.0 * (1.0 - fraction), [OK; 2]);
-}
-
-#[test]
-fn fix_gets_all_users_as_soon_as_it_is_proven() {
-    for (fault, seconds) in [(Dead, 30), (Endpoint, 90)] {
-        let scores = scores(Kind::Steady([Healthy, fault]), End::Promoted);
-        assert!(
-            median(scores.filter_map(|it| it.had_all)) <= seconds,
-            "{fault:?}"
-        );
-    }
-}
-
-#[test]
-fn harm_is_rolled_back_even_beside_a_fix() {
-    for faults in [
-        [Endpoint, Healthy],
-        [Refusals, Healthy],
-        [Form, Healthy],
-        [Endpoint; 2],
-    ] {
-        let scores = scores(Kind::Steady(faults), End::RolledBack);
-        assert!(
-            median(scores.map(|it| it.harmed.len() as u64)) <= 8,
-            "{faults:?}"
-        );
-    }
-}
-
-#[test]
-fn build_that_overloads_stable_is_rolled_back() {
-    assert!(
-        scores(Kind::Steady([Healthy, Crowded]), End::RolledBack).all(|it| it.had_all.is_none())
-    );
-}
-
-#[test]
-fn build_is_blamed_for_a_database_only_if_it_harms_that() {
-    let slow_query = scores(Kind::Steady([SlowQuery, Healthy]), End::RolledBack);
-    assert!(slow_query.map(|it| it.lost[0]).max() <= Some(800));
-    assert_eq!(
-        scores(Kind::Steady([GreedyPool, Healthy]), End::Stalled).count(),
-        3
-    );
-    for seed in seeds(0..3) {
-        let (scenario, score) = Kind::Flapping.play(seed, Site::new(seed, |_, _| {}));
-        assert_ne!(score.end, End::RolledBack, "seed {seed}: {scenario:?}");
-    }
-}
-
-/// The candidate refuses an endpoint from its last step on, while the stable build fails another one for 17 more seconds.
-#[test]
-fn halted_rollback_resumes_when_stable_recovers() {
-    let seed = 20289;
-    let (_, score) = Kind::Any(1000.0).play(seed, Site::new(seed, |_, _| {}));
-    assert_eq!(score.end, End::RolledBack);
-}
-
-#[test]
-fn equal_builds_are_promoted_despite_bots_and_shared_faults() {
-    for kind in [Kind::OneUser, Kind::Noisy] {
-        assert!(scores(kind, End::Promoted).all(|it| it.lost[0] <= it.lost[1]));
-    }
-}
-
-#[test]
-fn passing_faults_are_not_held_against_the_build() {
-    let worlds = [
-        ("shared errors at 100 %", 1306),
-        ("a failing bot during a shared outage", 1074),
-        ("a shared slowdown during the warm-up", 1394),
-        ("a bot that leaves during its test", 1164),
-    ];
-    let stopped = worlds.iter().filter(|(_, seed)| {
-        let (_, score) = Kind::Noisy.play(*seed, Site::new(*seed, |_, _| {}));
-        score.end != End::Promoted
-    });
-    let stopped = Vec::from_iter(stopped);
-    assert!(stopped.is_empty(), "{stopped:?}");
 }
 
 #[test]
@@ -120,23 +29,6 @@ fn step_back_for_a_shared_fault_does_not_excuse_a_later_one() {
             _ => run.browse(20.0, [OK; 2]),
         }
     });
-}
-
-#[test]
-fn redirects_are_no_difference_while_stable_gives_no_answer_to_compare() {
-    // In one world, nobody sends the stable build a form any more. In the other, it begins to refuse one.
-    for seed in [117, 802] {
-        let (scenario, score) = Kind::Any(30.0).play(seed, Site::new(seed, |_, _| {}));
-        assert_eq!(score.end, End::Promoted, "{scenario:?}");
-    }
-}
-
-#[test]
-fn every_job_ends_within_three_deadlines() {
-    for seed in seeds(0..20) {
-        let (scenario, score) = Kind::Any(20.0).play(seed, Site::new(seed, |_, _| {}));
-        assert_ne!(score.end, End::Running, "seed {seed}: {scenario:?}");
-    }
 }
 
 #[test]
@@ -180,12 +72,17 @@ fn group_after(seconds: u64, errors: [[u64; 2]; 2]) -> Fleet {
     spec.rules.group = Some("store".to_owned());
     let names = ["api", "ui"].map(str::to_owned);
     let mut fleet = Fleet::default();
-    let begun = fleet.reconcile(
-        &names.clone().map(|name| (name, spec.clone())).into(),
-        &start,
-    );
+    let terms = ServiceTerms {
+        terms,
+        ..ServiceTerms::default()
+    };
+    let desired = Desired {
+        specs: names.clone().map(|name| (name, spec.clone())).into(),
+        terms: names.clone().map(|name| (name, terms.clone())).into(),
+        ..Desired::default()
+    };
+    let begun = fleet.reconcile(&desired, &start);
     begun.proposals.iter().for_each(|it| fleet.accept(it));
-    fleet.know_terms(|_| terms);
     let mut samples = Tick::default();
     for (name, errors) in names.into_iter().zip(errors) {
         let [candidate, stable] = errors.map(|errors| {
@@ -324,49 +221,5 @@ fn smaller_list_is_withdrawn_unless_stable_fails() {
         let release = &run.site.member().release;
         assert_eq!(release.record.changes, changes);
         assert_eq!(release.trips, []);
-    }
-}
-
-#[test]
-fn cap_of_ten_percent_tells_equal_builds_from_broken_ones() {
-    for (kind, expected) in [
-        (Kind::Noisy, End::Promoted),
-        (Kind::OneUser, End::Promoted),
-        (Kind::Steady([Healthy, Dead]), End::Promoted),
-        (Kind::Steady([Endpoint, Healthy]), End::RolledBack),
-    ] {
-        for seed in seeds(0..3) {
-            let (scenario, score) = kind.play(seed, Site::capped(seed));
-            assert_eq!(score.end, expected, "seed {seed}: {scenario:?}");
-        }
-    }
-}
-
-#[test]
-fn whatever_holds_a_step_holds_the_verdict_at_a_cap() {
-    let holds: [fn(&mut MovePolicy); 2] = [
-        |rules| rules.approved_steps = vec![rules.weight],
-        |rules| {
-            rules.gates = vec![GateRule {
-                name: "change".to_owned(),
-                opens: vec![GateMoment::Promote],
-                fails_back: false,
-                call: GateCall {
-                    url: "http://gate.test/".to_owned(),
-                    timeout: Millis::from_secs(10),
-                    opens_on: Vec::new(),
-                    on_error: OnError::Hold,
-                    namespace: String::new(),
-                    metadata: [].into(),
-                },
-            }];
-        },
-    ];
-    for hold in holds {
-        let mut site = Site::capped(0);
-        hold(&mut site.spec.rules);
-        site.start();
-        let (_, score) = Kind::Steady([Healthy; 2]).play(0, site);
-        assert_eq!(score.end, End::Running);
     }
 }

@@ -2,9 +2,9 @@
 
 use ombre_release::samples::Ending::{ClientError, Redirect};
 
+use super::seeds;
 use super::site::{OK, Reply, Site, Verdict, reply, word};
 use crate::random::Random;
-use crate::realistic_worlds::seeds;
 
 /// How the build answers current apps at `GET /api/items`.
 const UNCHANGED: Reply = OK;

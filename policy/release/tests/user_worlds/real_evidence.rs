@@ -2,27 +2,10 @@
 
 use ombre_plan::outcomes::Remark;
 
-use super::better_build::scores;
-use super::scenario::{Clients, Fault};
-use super::scoreboard::{End, Kind};
 use super::*;
 
 const ERRORS: Reply = remarked(Remark::GraphqlErrors);
 const PROBE: Reply = remarked(Remark::Probe);
-
-#[test]
-fn hidden_faults_are_rolled_back_after_few_users() {
-    for (clients, fault, most) in [
-        (Clients::Graphql(0.2), Fault::Database, 20),
-        (Clients::Graphql(0.0), Fault::Mutation, 8),
-        (Clients::Forge, Fault::Issues, 8),
-        (Clients::Shop, Fault::NoCors, 12),
-    ] {
-        let scores = scores(Kind::With(clients, fault), End::RolledBack);
-        let harmed = median(scores.map(|it| it.harmed.len() as u64));
-        assert!(harmed <= most, "{fault:?}: {harmed}");
-    }
-}
 
 #[test]
 fn invalid_queries_hide_no_outage_and_fail_no_build() {

@@ -15,7 +15,8 @@ use ombre_release::breaker::ClusterChange;
 use ombre_release::builds::{BuildCommand, BuildRequest, Slots};
 use ombre_release::duration::{Millis, Moment};
 use ombre_release::fleet::{
-    Circumstances, Fleet, Member, PodState, Proposal, ReleaseSamples, ReleaseSpec, Tick,
+    Circumstances, Desired, Fleet, Member, PodState, Proposal, ReleaseSamples, ReleaseSpec,
+    ServiceTerms, Tick,
 };
 use ombre_release::machine::{Action, Alert, Diversion, PhaseName};
 use ombre_release::samples::{Details, Outcomes, Sample, rows_of};
@@ -226,14 +227,20 @@ impl Site {
     /// Does what `--expect` does.
     pub(crate) fn declare(&mut self, changes: &[String]) {
         self.declared = ExpectedChange::parse_lines(&changes.join("\n")).expect("valid changes");
-        self.fleet.know_changes(|_| &self.declared);
+        self.reconcile();
     }
 
-    fn reconcile(&mut self) {
-        let specs = [(SERVICE.to_owned(), self.spec.clone())].into();
-        let begun = self.fleet.reconcile(&specs, &self.circumstances());
-        self.fleet.know_terms(|_| self.terms);
-        self.fleet.know_changes(|_| &self.declared);
+    pub(crate) fn reconcile(&mut self) {
+        let terms = ServiceTerms {
+            terms: self.terms,
+            declared: self.declared.clone(),
+            names: None,
+        };
+        let desired = Desired {
+            terms: of_service(terms),
+            ..of_service(self.spec.clone()).into()
+        };
+        let begun = self.fleet.reconcile(&desired, &self.circumstances());
         self.accept(begun.proposals);
     }
 

@@ -1,8 +1,7 @@
-//! `bench/run scoreboard [FROM..TO] [ROW] [init|cap|no-deadline|statistics]`: what clients lose in simulated releases,
-//! beside a plain deployment and no deployment. With a ROW, it runs only the rows whose names contain that. The ROW
-//! `commits` prints the table of ordinary commits instead, `json [RATE]` that of changes in JSON, and `properties [RATE]` that
-//! of access checks, encodings and few callers. `large [FILE]` prints that of a large API,
-//! whose paths may come from a file with lines such as `GET /repos/{owner}/{repo}/issues/{id}`.
+//! `bench/run responses FROM..TO TABLE`: the verdicts on changed responses, for many more seeds than the simulator can play.
+//! The TABLE `commits` has ordinary commits, `json [RATE]` changes in JSON, and `properties [RATE]` access checks, encodings
+//! and few callers. `large [FILE]` has a large API, whose paths may come from a file with lines such as
+//! `GET /repos/{owner}/{repo}/issues/{id}`.
 #![expect(
     clippy::expect_used,
     clippy::indexing_slicing,
@@ -22,10 +21,6 @@ mod properties;
 #[expect(dead_code, reason = "the tests use the rest")]
 #[path = "../tests/random.rs"]
 mod random;
-#[path = "../tests/user_worlds/scenario.rs"]
-mod scenario;
-#[path = "../tests/user_worlds/scoreboard.rs"]
-mod scoreboard;
 #[path = "../tests/user_worlds/shipment.rs"]
 mod shipment;
 #[path = "../tests/user_worlds/site.rs"]
@@ -38,74 +33,13 @@ use std::process::ExitCode;
 use catalog::Catalog;
 use json_api::{Api, Change};
 use large_api::{Build, LargeApi};
-use scenario::Clients::{Forge, Graphql, Nobody};
-use scenario::Fault::{
-    Crowded, Database, Dead, Endpoint, Form, GreedyPool, Healthy, Issues, Mutation, NoCors,
-    Partial, Poisoned, Refusals, SlowQuery,
-};
-use scoreboard::Kind::{self, Any, Flapping, Noisy, OneUser, Steady, With};
-use scoreboard::Score;
-use site::{Site, Verdict};
-
-const ROWS: [(&str, Kind); 23] = [
-    ("stable is dead", Steady([Healthy, Dead])),
-    ("stable fails some requests", Steady([Healthy, Partial])),
-    ("stable fails one endpoint", Steady([Healthy, Endpoint])),
-    ("candidate fails one endpoint", Steady([Endpoint, Healthy])),
-    (
-        "candidate refuses one endpoint",
-        Steady([Refusals, Healthy]),
-    ),
-    ("candidate breaks a form", Steady([Form, Healthy])),
-    (
-        "candidate fixes one and breaks another",
-        Steady([Endpoint, Endpoint]),
-    ),
-    ("candidate overloads stable", Steady([Healthy, Crowded])),
-    (
-        "candidate locks a shared database",
-        Steady([SlowQuery, Healthy]),
-    ),
-    (
-        "candidate takes a shared database's connections",
-        Steady([GreedyPool, Healthy]),
-    ),
-    (
-        "candidate corrupts stable's data",
-        Steady([Healthy, Poisoned]),
-    ),
-    (
-        "candidate fails every GraphQL call",
-        With(Graphql(0.2), Database),
-    ),
-    (
-        "candidate fails a rare GraphQL mutation",
-        With(Graphql(0.0), Mutation),
-    ),
-    (
-        "candidate loses a page with names in its path",
-        With(Forge, Issues),
-    ),
-    ("candidate drops a CORS header", Steady([NoCors, Healthy])),
-    ("candidate passes only its health check", With(Nobody, Dead)),
-    (
-        "equal, with 20% invalid GraphQL queries",
-        With(Graphql(0.2), Healthy),
-    ),
-    (
-        "equal, with rare GraphQL errors",
-        With(Graphql(0.001), Healthy),
-    ),
-    ("equal, with names in paths", With(Forge, Healthy)),
-    ("equal, one user fails on both", OneUser),
-    ("equal, with noise", Noisy),
-    ("equal, with a shared database that flaps", Flapping),
-    ("any", Any(1000.0)),
-];
+use site::Verdict;
 
 fn main() -> ExitCode {
     if measure().is_none() {
-        eprintln!("usage: bench/run scoreboard [FROM..TO] [ROW] [init|cap|no-deadline|statistics]");
+        eprintln!(
+            "usage: bench/run responses FROM..TO commits|json [RATE]|properties [RATE]|large [FILE]"
+        );
         return ExitCode::FAILURE;
     }
     ExitCode::SUCCESS
@@ -116,92 +50,25 @@ fn measure() -> Option<()> {
     let arguments = Vec::from_iter(std::env::args().skip(1).filter(|it| it != "--bench"));
     let argument =
         |position: usize, default| arguments.get(position).map_or(default, String::as_str);
-    let (from, to) = argument(0, "0..1000").split_once("..")?;
+    let (from, to) = argument(0, "").split_once("..")?;
     let seeds = from.parse().ok()?..to.parse().ok()?;
-    if argument(1, "") == "commits" {
-        print_commits(seeds);
-        return Some(());
-    }
-    if argument(1, "") == "json" {
-        print_json(seeds, argument(2, "20").parse().ok()?);
-        return Some(());
-    }
-    if argument(1, "") == "properties" {
-        print_properties(seeds, argument(2, "20").parse().ok()?);
-        return Some(());
-    }
-    if argument(1, "") == "large" {
-        let templates = match arguments.get(2) {
-            Some(file) => Vec::from_iter(
-                std::fs::read_to_string(file)
-                    .ok()?
-                    .lines()
-                    .map(str::to_owned),
-            ),
-            None => catalog::templates(),
-        };
-        return (!templates.is_empty()).then(|| print_large(seeds, &templates));
-    }
-    let rows = Vec::from_iter(
-        ROWS.iter()
-            .filter(|(name, _)| name.contains(argument(1, ""))),
-    );
-    let site: fn(u64) -> Site = match argument(2, "init") {
-        _ if seeds.is_empty() || rows.is_empty() => return None,
-        "init" => |seed| Site::new(seed, |_, _| {}),
-        "cap" => Site::capped,
-        "no-deadline" => |seed| Site::new(seed, |_, terms| terms.within = None),
-        "statistics" => |seed| {
-            let mut site = Site::new(seed, |_, _| {});
-            site.has_outcomes = false;
-            site
-        },
+    let seeds = Some(seeds).filter(|it: &Range<u64>| !it.is_empty())?;
+    match argument(1, "") {
+        "commits" => print_commits(seeds),
+        "json" => print_json(seeds, argument(2, "20").parse().ok()?),
+        "properties" => print_properties(seeds, argument(2, "20").parse().ok()?),
+        "large" => print_large(seeds, &templates(arguments.get(2))?),
         _ => return None,
-    };
-    println!(
-        "| World | Verdicts | Job, s | All users moved, s | Users harmed | Failures | Plain deployment | No deployment |"
-    );
-    println!("|{}", " --- |".repeat(8));
-    for (name, kind) in rows {
-        let mut groups = BTreeMap::<String, Vec<Score>>::new();
-        for seed in seeds.clone() {
-            let (scenario, score) = kind.play(seed, site(seed));
-            if let Any(_) = kind {
-                for (role, build) in ["candidate", "stable"].iter().zip(&scenario.builds) {
-                    let group = format!("{name}, {role} {:?}", build.fault);
-                    groups.entry(group).or_default().push(score.clone());
-                }
-            }
-            groups.entry((*name).to_owned()).or_default().push(score);
-        }
-        groups.iter().for_each(|(name, scores)| print(name, scores));
     }
     Some(())
 }
 
-/// Times and users are medians, and failures are means.
-fn print(name: &str, scores: &[Score]) {
-    let mut ends = BTreeMap::<_, usize>::new();
-    for score in scores {
-        *ends.entry(score.end).or_default() += 1;
-    }
-    let ends = Vec::from_iter(ends.iter().map(|(end, count)| format!("{count} {end:?}")));
-    let median = |value: fn(&Score) -> Option<u64>| {
-        let mut values = Vec::from_iter(scores.iter().filter_map(value));
-        values.sort_unstable();
-        values
-            .get(scores.len() / 2)
-            .map_or("never".to_owned(), u64::to_string)
+fn templates(file: Option<&String>) -> Option<Vec<String>> {
+    let Some(file) = file else {
+        return Some(catalog::templates());
     };
-    let [ombre, plain, none] = [0, 1, 2]
-        .map(|way| scores.iter().map(|it| it.lost[way]).sum::<u64>() / scores.len() as u64);
-    println!(
-        "| {name} | {} | {} | {} | {} | {ombre} | {plain} | {none} |",
-        ends.join(", "),
-        median(|it| Some(it.seconds)),
-        median(|it| it.had_all),
-        median(|it| Some(it.harmed.len() as u64)),
-    );
+    let text = std::fs::read_to_string(file).ok()?;
+    Some(Vec::from_iter(text.lines().map(str::to_owned))).filter(|it| !it.is_empty())
 }
 
 /// `rate` is the number of requests in a second.
