@@ -13,6 +13,8 @@ use crate::samples::{Sample, Sum, Window};
 
 /// The window of a breaker.
 const SPAN: Millis = Millis::from_secs(10);
+/// After this time without a request, a cluster's failures say nothing about it: it may have been repaired.
+const EXPIRY: Millis = Millis::from_secs(60);
 
 /// What a policy or discovery did to a cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -57,6 +59,8 @@ pub struct BreakerSet {
 pub(crate) struct Watched {
     breaker: Breaker,
     window: Window,
+    /// The time since the last request.
+    idle: Millis,
 }
 
 impl BreakerSet {
@@ -110,6 +114,7 @@ impl BreakerSet {
             if let Some(sample) = samples.get(name) {
                 watched.tick(sample, interval, now, jitter);
             } else {
+                watched.idle = watched.idle.saturating_add(interval);
                 watched.breaker.tick(now, jitter);
             }
             let circuit = watched.breaker.circuit();
@@ -139,11 +144,17 @@ impl BreakerSet {
         })
     }
 
-    /// The circuit of a cluster. Without a breaker it is closed.
+    /// The circuit of a cluster. Without a breaker it is closed. A cluster whose failures have expired may be tried,
+    /// whatever its backoff.
     #[must_use]
     pub fn circuit(&self, cluster_name: &str) -> Circuit {
-        self.breaker(cluster_name)
-            .map_or(Circuit::Closed, Breaker::circuit)
+        let Some((_, Some(watched))) = self.clusters.get(cluster_name) else {
+            return Circuit::Closed;
+        };
+        match watched.breaker.circuit() {
+            Circuit::Open if watched.idle >= EXPIRY => Circuit::HalfOpen,
+            circuit => circuit,
+        }
     }
 }
 
@@ -152,6 +163,7 @@ impl Default for Watched {
         Self {
             breaker: Breaker::default(),
             window: Window::new(Millis::from_secs(1), SPAN),
+            idle: Millis::ZERO,
         }
     }
 }
@@ -170,7 +182,12 @@ impl Watched {
         let was_closed = self.breaker.circuit() == Circuit::Closed;
         self.breaker.tick(now, jitter);
         if !matches!(sample, Sample::Unknown(_)) {
-            self.breaker.probe(&Sum::of(sample, interval), now, jitter);
+            let sum = Sum::of(sample, interval);
+            self.breaker.probe(&sum, now, jitter);
+            self.idle = match sum.requests {
+                0 => self.idle.saturating_add(interval),
+                _ => Millis::ZERO,
+            };
         }
         if !was_closed && self.breaker.circuit() == Circuit::Closed {
             // The failures that opened it are over, and must not open it again.
