@@ -2,10 +2,10 @@
 
 use ombre_plan::share::Share;
 
-use super::step_back::{is_stable_worse, requests_around};
+use super::step_back::{HANG_TIMEOUT, is_stable_worse, requests_around};
 use crate::detect::attribution::{Conclusion, MoveCounts};
 use crate::duration::{Millis, Moment};
-use crate::finding::{Count, Measure, Scope};
+use crate::finding::{Count, Measure, MeasureKind, Scope};
 use crate::machine::Test;
 use crate::observe::{Observations, outage};
 use crate::samples::Row;
@@ -66,11 +66,15 @@ impl Retest {
             self.diverted = diverted
                 .iter()
                 .fold(self.diverted, |sum, row| sum + measure.count_row(row));
-            (
-                self.counts(stored, self.diverted, elapsed)
-                    .conclude(&settings.guards),
-                self.diverted,
-            )
+            let counts = self.counts(stored, self.diverted, elapsed);
+            // Requests that hang are reported last, so at first every move seems to cure them.
+            let is_premature = |conclusion: &Conclusion| {
+                *conclusion == Conclusion::CandidateFault
+                    && measure == MeasureKind::Unfinished
+                    && elapsed < HANG_TIMEOUT
+            };
+            let conclusion = counts.conclude(&settings.guards);
+            (conclusion.filter(|it| !is_premature(it)), self.diverted)
         } else {
             self.observe_lowered(view, observed, stored)
         };
