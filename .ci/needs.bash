@@ -66,12 +66,23 @@ find_for_other_tests() {
     fi
 }
 
+# needed_by_long PROGRAM VARIABLE MODULE...: as `needs`, if one of the tests in `wanted` is in these modules.
+needed_by_long() {
+    local modules
+    modules=$(IFS='|'; echo "${*:3}")
+    [ -n "$wanted" ] && ! grep -qE "^($modules)(::|\$)" <<<"$wanted" || needs "$@"
+}
+
+# find_for_long_tests [NAME...]: finds what these tests need, or what all do. The last release takes minutes to build.
 find_for_long_tests() {
-    needs docker DOCKER_PATH installing::compose
-    needs tomcat TOMCAT_PATH traffic::spellings::long
-    needs apache APACHE_PATH 'traffic::caches::long::apache_\w+'
-    needs varnish VARNISH_PATH 'traffic::caches::long::varnish_\w+'
-    needs previous OMBRE_RELEASE_BIN 'installing::init::evidence::json::long::controller_\w+' releasing::shipping::upgrades kubernetes::node::restarts::long
+    local wanted
+    wanted=$(printf '%s\n' "$@")
+    needed_by_long docker DOCKER_PATH installing::compose
+    needed_by_long tomcat TOMCAT_PATH traffic::spellings::long
+    needed_by_long apache APACHE_PATH 'traffic::caches::long::apache_\w+'
+    needed_by_long varnish VARNISH_PATH 'traffic::caches::long::varnish_\w+'
+    needed_by_long previous OMBRE_RELEASE_BIN 'installing::init::evidence::json::long::controller_\w+' \
+        releasing::shipping::upgrades kubernetes::node::restarts::long
 }
 
 # No package has these programs.
