@@ -1,4 +1,4 @@
-//! Releases ten services with the scoreboard's large API at once, behind two Envoys. First most builds are faulty, and
+//! Releases ten services with a large API at once, behind two Envoys. First most builds are faulty, and
 //! then all are good.
 
 #[path = "../../policy/release/tests/user_worlds/catalog.rs"]

@@ -2,7 +2,7 @@
 
 use ombre_plan::outcomes::Content;
 use ombre_release::fleet::{Circumstances, Desired, Fleet, ReleaseSamples, ServiceTerms, Tick};
-use ombre_release::machine::{Alert, GateCall, GateMoment, GateRule, MovePolicy, OnError, Retry};
+use ombre_release::machine::{Alert, Retry};
 use ombre_release::samples::{Counts, Sample};
 use ombre_release::triggers::Trigger;
 
