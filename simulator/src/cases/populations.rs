@@ -193,11 +193,8 @@ fn check_with<'a>(
     fields: &[&str],
     set_up: impl Fn(&mut Scenario),
 ) {
-    // A deadline needs successful requests, and no latencies.
-    const WITH_DEADLINE: [(&str, End); 2] = [
-        ("streams that clients end", RolledBack),
-        ("only the candidate has no latencies", Promoted),
-    ];
+    // A deadline needs successful requests.
+    const WITH_DEADLINE: [(&str, End); 1] = [("streams that clients end", RolledBack)];
     let mut wrong = Vec::new();
     for (name, weight, clients, expected) in rows {
         for seed in seeds_or(0..1) {

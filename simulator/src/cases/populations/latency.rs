@@ -136,12 +136,8 @@ mod long {
             ("much slower under the limit", 50, times(300, 100), Waits),
             ("slower by little", 50, times(3, 1), Promoted),
             ("only sockets", 50, crowd(sockets, sockets), Promoted),
-            (
-                "only the candidate has no latencies",
-                50,
-                crowd(sockets, WELL),
-                Waits,
-            ),
+            // The filter times a socket to its upgrade.
+            ("sockets beside pages", 50, crowd(sockets, WELL), Promoted),
         ]
     }
 
