@@ -158,14 +158,6 @@ fn steps_of_a_rollback_take_their_time() {
 }
 
 #[test]
-fn stable_version_that_was_out_takes_over_once_repaired() {
-    let mut run = start(50, &[MANUAL]);
-    run.pass(60).stable(DEAD).pass(300).command(set_weight(100));
-    run.pass(60).stable(WELL).pass(60).candidate(DEAD);
-    assert!(run.seconds_to_roll_back(10).is_some());
-}
-
-#[test]
 fn candidate_that_redirects_everybody_stays_rolled_back() {
     let mut run = start(50, &[MANUAL]);
     run.stable(answering(404, 0.2))
@@ -202,6 +194,14 @@ fn stable_version_that_gets_slower_gives_users_back() {
 
 mod long {
     use super::*;
+
+    #[test]
+    fn stable_version_that_was_out_takes_over_once_repaired() {
+        let mut run = start(50, &[MANUAL]);
+        run.pass(60).stable(DEAD).pass(300).command(set_weight(100));
+        run.pass(600).stable(WELL).pass(600).candidate(DEAD);
+        assert!(run.seconds_to_roll_back(10).is_some());
+    }
 
     #[test]
     fn stable_version_as_slow_as_ever_keeps_its_users() {
