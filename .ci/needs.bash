@@ -73,16 +73,20 @@ needed_by_long() {
     [ -n "$wanted" ] && ! grep -qE "^($modules)(::|\$)" <<<"$wanted" || needs "$@"
 }
 
-# find_for_long_tests [NAME...]: finds what these tests need, or what all do. The last release takes minutes to build.
+# find_for_long_tests [NAME...]: finds what these tests need, or what all do.
 find_for_long_tests() {
     local wanted
+    local upgrades=('installing::init::evidence::json::long::controller_\w+' releasing::shipping::upgrades kubernetes::node::restarts::long)
     wanted=$(printf '%s\n' "$@")
     needed_by_long docker DOCKER_PATH installing::compose
     needed_by_long tomcat TOMCAT_PATH traffic::spellings::long
     needed_by_long apache APACHE_PATH 'traffic::caches::long::apache_\w+'
     needed_by_long varnish VARNISH_PATH 'traffic::caches::long::varnish_\w+'
-    needed_by_long previous OMBRE_RELEASE_BIN 'installing::init::evidence::json::long::controller_\w+' \
-        releasing::shipping::upgrades kubernetes::node::restarts::long
+    if [ $# = 0 ]; then
+        needs previous OMBRE_RELEASE_BIN "${upgrades[@]}"
+    else
+        leave_out 'the upgrades from the last release, whose build takes too long for a merge' "${upgrades[@]}"
+    fi
 }
 
 # No package has these programs.

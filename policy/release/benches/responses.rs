@@ -23,6 +23,7 @@ mod properties;
 mod random;
 #[path = "../tests/user_worlds/shipment.rs"]
 mod shipment;
+#[expect(dead_code, reason = "the tests use the rest")]
 #[path = "../tests/user_worlds/site.rs"]
 mod site;
 
