@@ -70,7 +70,9 @@ find_for_other_tests() {
 needed_by_long() {
     local modules
     modules=$(IFS='|'; echo "${*:3}")
-    [ -n "$wanted" ] && ! grep -qE "^($modules)(::|\$)" <<<"$wanted" || needs "$@"
+    if [ -z "$wanted" ] || grep -qE "^($modules)(::|\$)" <<<"$wanted"; then
+        needs "$@"
+    fi
 }
 
 # find_for_long_tests [NAME...]: finds what these tests need, or what all do.
