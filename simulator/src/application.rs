@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use serde_json::Value;
 
-use super::clients::Client;
+use super::request::Client;
 use super::slot::{FIRST_BUILD, Slot};
 
 /// The body of every page of the model shop.

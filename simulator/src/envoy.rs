@@ -14,9 +14,9 @@ use ombre_plan::protection::RescuePair;
 use parking_lot::Mutex;
 
 use super::application::{Delivery, Response, ResponseEnd};
-use super::clients::{Client, Request};
 use super::host::{Breakers, Host, Thread};
 use super::peers;
+use super::request::{Client, Request};
 use super::scenario::{Service, Slot};
 use super::statistics::{End, Statistics};
 use super::trace::Exchange;

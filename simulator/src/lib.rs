@@ -35,6 +35,7 @@ pub mod queues;
 pub mod random;
 #[cfg(test)]
 mod replay;
+pub mod request;
 pub mod scenario;
 pub mod scoreboard;
 mod slot;

@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-use ombre_tests::standing::merge;
+use json_patch::merge;
 use serde_json::{Value, json};
 
 use super::scenario::{MEMBER, Scenario, Service, Setup};
@@ -46,10 +46,10 @@ impl Scenario {
             service["rollout"]["group"] = json!("store");
             service["degrade"] = json!({});
         }
-        merge(&mut service, self.setup.fields(peers));
+        merge(&mut service, &self.setup.fields(peers));
         for fields in fields {
             let fields = &fields.replace("PEERS", &peers.to_string());
-            merge(&mut service, serde_saphyr::from_str(fields).unwrap());
+            merge(&mut service, &serde_saphyr::from_str(fields).unwrap());
         }
         service
     }

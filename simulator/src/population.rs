@@ -9,8 +9,8 @@ use ombre_plan::hash::{Purpose, Seed};
 use parking_lot::Mutex;
 
 use crate::application::{Application, Call, Received, Response, Sender, Visit};
-use crate::clients::Client;
 use crate::random::Random;
+use crate::request::Client;
 use answers::ORIGIN;
 pub use answers::{Answer, Answers};
 

@@ -16,8 +16,9 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::application::{Headers, Response};
-use super::clients::{API_READ, Client, Clients, PATHS, Request};
+use super::clients::Clients;
 use super::pipeline::KILLED;
+use super::request::{API_READ, Client, PATHS, Request};
 use super::scenario::{Abort, Job, JobKind, Scenario, Service, Slot};
 use super::upstreams::{Reply, Upstreams};
 use super::world::{self, STEP_MS};

@@ -10,7 +10,7 @@ use ombre_api::health::ServiceHealth;
 use ombre_api::records::HistoryEntry;
 use ombre_engine::ReleaseSnapshot;
 
-use super::clients::{Client, Request};
+use super::request::{Client, Request};
 use super::scenario::{Job, Slot};
 use super::upstreams::Condition;
 

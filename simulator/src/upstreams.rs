@@ -1,9 +1,9 @@
 //! The slots of one service: which build each runs, and how it answers. Times are milliseconds.
 
 use super::application::{Application, Delivery, Headers, Received, Response, ResponseEnd};
-use super::clients::{API_READ, CHECKOUT, Client, LONG_POLL, PATHS, Request};
 use super::queues::{ConnectionPool, Queues};
 use super::random::Random;
+use super::request::{API_READ, CHECKOUT, Client, LONG_POLL, PATHS, Request};
 use super::scenario::{
     ColdStart, Connections, FIRST_BUILD, Fault, Machine, Onset, Servers, Service, Slot, Symptom,
     Target,

@@ -1,9 +1,9 @@
 //! Plays a scenario, in steps of 100 ms.
 
+mod requests;
 mod run;
 
 use std::collections::BTreeMap;
-use std::iter::from_fn;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -22,16 +22,16 @@ use ombre_runtime::http_clients;
 use ombre_store::{Change, HistoryEntry, HistoryQuery, Store};
 use tokio::sync::broadcast::Receiver;
 
-use super::application::Response;
-use super::clients::{Client, Clients, Request};
+use super::clients::Clients;
 use super::envoy::Envoy;
-use super::host::{EPOCH, Host};
+use super::host::EPOCH;
 use super::operator;
 use super::peers::Peers;
 use super::pipeline::Pipeline;
 use super::random::Random;
-use super::scenario::{Comeback, Scenario, Service, Setup, Slot};
-use super::trace::{Exchange, Second, ServiceTrace, Trace};
+use super::request::{Client, Request};
+use super::scenario::{Comeback, Scenario, Service, Slot};
+use super::trace::{Second, ServiceTrace, Trace};
 use super::upstreams::Upstreams;
 pub use run::{Hosts, Run};
 
@@ -267,80 +267,6 @@ impl<'s> World<'s> {
         }
     }
 
-    fn send_requests(&mut self) {
-        for site in 0..self.sites.len() {
-            for mut request in self.sites[site].clients.requests(self.now) {
-                request.envoy = self.balancer.within(0..self.envoys.len() as u64) as usize;
-                let headers = self.sites[site].clients.headers(&mut request);
-                self.send(site, request, headers);
-            }
-        }
-    }
-
-    /// A member's request that fails over is part of its front's trace.
-    fn send(
-        &mut self,
-        site: usize,
-        request: Request,
-        headers: Vec<(&'static str, String)>,
-    ) -> Response {
-        let service = self.sites[site].service;
-        let host = self.envoys[request.envoy].route(self.plan.snapshot(), headers, request.sent_ms);
-        if let Some(status) = host.refusal.get() {
-            let second = self.sites[site].seconds.last_mut().unwrap();
-            second.exchanges.push(Exchange::refused(request, status));
-            return Response::status(status);
-        }
-        let callee = service.callee.as_ref();
-        let callee = callee.map(|name| self.call(name, request, &host));
-        let serving = site_of(&mut self.sites, &host.cluster.borrow());
-        let seen = if serving.service.name == service.name {
-            request
-        } else {
-            request.failed_over()
-        };
-        let (envoy, upstreams) = (&mut self.envoys[request.envoy], &mut serving.upstreams);
-        let (exchange, response) = envoy.forward(host, service, seen, upstreams, callee.as_ref());
-        serving.seconds.last_mut().unwrap().exchanges.push(exchange);
-        if self.scenario.setup == Setup::SyncLog {
-            serving.changes.extend(change_of(&exchange));
-        }
-        if exchange.is_lost() {
-            let clients = &mut self.sites[site].clients;
-            clients.fail(request, self.now + exchange.latency_ms);
-        }
-        response
-    }
-
-    /// Makes the call of an upstream that forwards nothing but `baggage`.
-    fn call(&mut self, callee: &str, request: Request, caller: &Host) -> Response {
-        let received = caller.upstream_headers();
-        let forwarded = [":method", ":path", "baggage"]
-            .into_iter()
-            .filter_map(|name| {
-                let (_, value) = received.iter().find(|it| it.0 == name)?;
-                Some((name, value.clone()))
-            });
-        let mut headers = vec![(":authority", callee.to_owned())];
-        headers.extend(forwarded);
-        let site = self.sites.iter().position(|it| it.service.name == callee);
-        self.send(site.unwrap(), request, headers)
-    }
-
-    fn end_requests(&mut self) {
-        let now = self.now;
-        for stream in self
-            .envoys
-            .iter_mut()
-            .flat_map(|envoy| from_fn(move || envoy.end_next(now)))
-        {
-            for cookie in stream.host.set_cookies.take() {
-                let clients = &mut site_of(&mut self.sites, &stream.service).clients;
-                clients.keep_cookie(stream.client, &cookie);
-            }
-        }
-    }
-
     fn tick_envoys(&mut self, is_controller_running: bool) {
         if self.now == 0 {
             return;
@@ -485,19 +411,6 @@ fn connect(
     let admins = scraped.map(|envoy| peers.admin(envoy)).collect();
     let collector = Collector::of_envoys(&http_clients::Clients::new(None).unwrap(), admins);
     collector.unwrap().with_outcomes(Arc::clone(inbox))
-}
-
-/// What a slot posts to the sync log for a request.
-fn change_of(exchange: &Exchange) -> Option<Change> {
-    let Exchange { request, slot, .. } = exchange;
-    let is_write = request.method() == "POST" && !exchange.is_lost() && *slot != Slot::V2;
-    is_write.then(|| Change {
-        src_ver: slot.name().to_owned(),
-        dst_ver: slot.other().name().to_owned(),
-        pk: format!("{:?}", request.client),
-        payload: request.path.into(),
-        ts: EPOCH + request.sent_ms,
-    })
 }
 
 /// The site that has this cluster.

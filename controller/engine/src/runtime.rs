@@ -33,8 +33,6 @@ pub(super) struct Runtime {
     pub(super) overridden: Moment,
     /// When a filter last reported that its local breaker is open.
     pub(super) short_circuited: Option<Moment>,
-    /// A caller that has begun to fail since its candidate got users.
-    pub(super) failing_caller: Option<String>,
     /// What it did last.
     pub(super) last_move: LastMove,
     /// Counted since the start.

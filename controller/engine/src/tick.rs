@@ -107,9 +107,6 @@ impl Engine {
             slot.add_totals(service, &mut monitors, collected, now);
         }
         monitors.observe(reported, &self.fleet, now);
-        for (service, runtime) in &mut self.runtimes {
-            runtime.failing_caller = monitors.callers.failing(service).map(str::to_owned);
-        }
     }
 
     /// Asks for the counters of all clusters. Without any it returns when to look again.
@@ -148,10 +145,10 @@ impl Engine {
             let confirmed = confirmations::share(&self.envoys, &self.store, member, runtime);
             let confirmed = confirmed.map(|share| (service.to_owned(), share));
             samples.confirmed.extend(confirmed);
-            let caller = runtime.failing_caller.clone();
+            let caller = monitors.callers.failing(service);
             samples
                 .failing_callers
-                .extend(caller.map(|it| (service.to_owned(), it)));
+                .extend(caller.map(|it| (service.to_owned(), it.to_owned())));
             for version in [&member.attempt.candidate, &member.attempt.stable] {
                 let mut signals = collected.reported.iter().flat_map(|it| it.signals(service));
                 if signals.any(|it| it == Signal::streaming(version)) {

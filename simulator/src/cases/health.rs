@@ -2,7 +2,7 @@
 
 use super::failovers::{DEAD_V2, ONSET, lost_for_v2, moved, standing};
 use super::*;
-use crate::clients::Client;
+use crate::request::Client;
 use crate::scenario::Symptom::{BadCaller, CutOff, NotFound};
 use crate::scenario::{ApiTraffic, Fleet};
 

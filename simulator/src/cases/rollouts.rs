@@ -12,8 +12,8 @@ mod rollbacks;
 use ombre_plan::share::Share;
 use ombre_release::machine::{Alert, Command, PhaseName};
 
-use crate::clients::Client;
 use crate::population::{Answer, Answers, CANDIDATE, Population, STABLE, Who};
+use crate::request::Client;
 use crate::scenario::{Scenario, Service, Traffic};
 use crate::world::Run;
 

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use super::world::{Exposure, HORIZON, World};
-use crate::clients::Client;
 use crate::outcome::{PROMOTED, REFUSED, STALLED};
+use crate::request::Client;
 use crate::scenario::{Job, JobKind, Scenario, Service, Slot, Traffic};
 use crate::world::Run;
 

@@ -4,7 +4,7 @@ use ombre_release::breaker::Circuit;
 use ombre_release::machine::{Command, PhaseName};
 
 use super::*;
-use crate::clients::Client;
+use crate::request::Client;
 use crate::trace::Exchange;
 
 /// The candidate has half of the users, and each step lasts for `hold`.
