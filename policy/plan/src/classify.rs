@@ -421,10 +421,11 @@ impl<'a, E: Fn() -> [u8; 16]> Chooser<'a, '_, E> {
             unit: bucketed.unit,
             rollout: rollout.map(|rollout| rollout.slot),
             fingerprint,
-            is_minted: matches!(
-                counted,
-                ResolvedUnit::Minted(_) | ResolvedUnit::Context(_, Some(MintedCookie::New))
-            ),
+            is_minted: match counted {
+                ResolvedUnit::Minted(_) | ResolvedUnit::Context(_, Some(MintedCookie::New)) => true,
+                ResolvedUnit::Missing => self.would_mint(),
+                _ => false,
+            },
             hop,
             is_unserved,
             is_migrated,

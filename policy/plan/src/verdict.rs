@@ -118,7 +118,7 @@ pub(crate) struct Choice<'a> {
     pub(crate) rollout: Option<RolloutSlot>,
     /// Of the rollout's unit, if the service is counted.
     pub(crate) fingerprint: Option<Fingerprint>,
-    /// Whether the filter minted the rollout's unit.
+    /// Whether the filter minted the rollout's unit, or would have below a share of 100%.
     pub(crate) is_minted: bool,
     /// Whether it was split although it asks for a version, because none has that number.
     pub(crate) is_unserved: bool,

@@ -184,16 +184,17 @@ impl<'a, E: Fn() -> [u8; 16]> Chooser<'a, '_, E> {
     #[cold]
     pub(super) fn mint(&self) -> Option<ResolvedUnit<'a>> {
         let unit = || hexadecimal((self.entropy)());
-        let may_mint = self.request.context.is_none() && self.may_mint();
-        may_mint.then(|| ResolvedUnit::Minted(*self.minted.get_or_init(unit)))
+        self.may_mint()
+            .then(|| ResolvedUnit::Minted(*self.minted.get_or_init(unit)))
     }
 
     /// Whether the request may get a new unit. The parts of a page come at the same time as each other, each without the
     /// cookie: with a unit each, they would get different versions, and the last cookie would count. So do the parts of a
     /// download. A preflight never has a cookie, and one on a hashed file would keep that out of shared caches.
-    fn may_mint(&self) -> bool {
+    pub(super) fn may_mint(&self) -> bool {
         let is_download = || self.request.headers.single(b"range") != Single::Absent;
-        if self.request.first(Field::Method) == b"OPTIONS"
+        if self.request.context.is_some()
+            || self.request.first(Field::Method) == b"OPTIONS"
             || is_download()
             || is_hashed_asset(self.request.path)
             || self.may_withhold_cookie()

@@ -4,12 +4,22 @@ use super::Chooser;
 use super::cohort::hexadecimal;
 use crate::request::Field;
 use crate::verdict::ResolvedUnit;
-use crate::vocabulary::Caching;
+use crate::vocabulary::{Caching, UnitSource};
 
 impl<'a, E: Fn() -> [u8; 16]> Chooser<'a, '_, E> {
     /// The unit that picks a build, here and in the services behind this one.
     pub(super) fn rollout_unit(&self) -> ResolvedUnit<'a> {
         self.units().user(|| self.token().or_else(|| self.mint()))
+    }
+
+    /// Whether a request without a unit would get one at a lower share. A share of 100% mints none, but the controller
+    /// must still tell first visits and bots without cookies from the other clients.
+    #[cold]
+    pub(super) fn would_mint(&self) -> bool {
+        self.rollout.get().is_some_and(|it| it.candidate.is_some())
+            && self.service.units.contains(&UnitSource::Mint)
+            && self.token().is_none()
+            && self.may_mint()
     }
 
     #[cold]

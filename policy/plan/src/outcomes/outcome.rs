@@ -30,7 +30,7 @@ pub struct Outcome<'a> {
 /// What reports of format 2 add to an [`Outcome`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct OutcomeDetails {
-    /// Whether the filter minted its unit.
+    /// Whether the filter minted its unit, or would have below a share of 100%.
     pub minted: bool,
     /// The shape of its response, if that has one.
     pub shape: Option<Shape>,

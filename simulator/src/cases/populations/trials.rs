@@ -102,8 +102,37 @@ fn redirect_loop_on_a_catch_all_route_is_found() {
     }
 }
 
+fn bot_without_cookies(rate: f64) -> Population {
+    Population::new(Who::Strangers, rate, [failing(1.0); 2])
+}
+
+#[test]
+fn bot_without_cookies_is_set_aside_at_100_percent_too() {
+    let crowd = Population {
+        rate: 30.0,
+        ..CROWD
+    };
+    let mut run = ramp(0, &[50, 100], &[crowd, bot_without_cookies(3.0)], &[]);
+    assert!(run.until(600, |it| it.share() == 100.0).is_some());
+    assert_eq!(run.until(90, |it| it.share() < 100.0), None);
+    assert!(run.release().promoted);
+
+    run.clients[0].answers[CANDIDATE] = failing(0.1);
+    assert!(run.until(120, |it| it.share() == 0.0).is_some());
+}
+
 mod long {
     use super::*;
+
+    #[test]
+    fn bot_without_cookies_hides_and_holds_nothing() {
+        let with_bot = |candidate| vec![crowd(candidate, WELL)[0], bot_without_cookies(11.0)];
+        let rows = [
+            ("a good build", 50, with_bot(WELL), Promoted),
+            ("a faulty build", 50, with_bot(failing(0.03)), RolledBack),
+        ];
+        check(rows, &[QUICK]);
+    }
 
     #[test]
     fn shape_of_responses_is_compared() {
@@ -289,19 +318,10 @@ mod long {
                 [candidate, stable].map(|it| delivered(Delivery::Retried, it));
             writing(&crowd(candidate, stable))
         };
-        let cookieless = Population::new(Who::Strangers, 11.0, [failing(1.0); 2]);
-        let with_bot = |candidate| vec![crowd(candidate, WELL)[0], cookieless];
         let rows = [
             ("retries", 50, retries(0.03, 0.03), Promoted),
             ("many retries", 10, retries(0.1, 0.1), Promoted),
             ("twice the retries", 50, retries(0.07, 0.03), RolledBack),
-            ("a bot without cookies", 50, with_bot(WELL), Promoted),
-            (
-                "which hides no fault",
-                50,
-                with_bot(failing(0.03)),
-                RolledBack,
-            ),
         ];
         check(rows, &[QUICK]);
         assert!(ramp(1, &[50, 100], &retries(0.13, 0.1), &[]).highest(900) <= 50.0);
