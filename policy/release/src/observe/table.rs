@@ -189,6 +189,7 @@ impl Table {
                     // One user's responses at an endpoint are alike, so they are one observation.
                     let weighed = first_visits
                         .into_iter()
+                        .filter(|row| is_compared(side, row))
                         .map(|row| (row, 1.0 / row.count(|_| true).max(1) as f64));
                     entry.profile[side].add(weighed, tick.latency_limit(side));
                 }
