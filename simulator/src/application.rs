@@ -35,6 +35,8 @@ pub struct Visit {
 pub struct Call {
     pub method: &'static str,
     pub path: String,
+    /// Replaces the service's host. Envoy's route leads to the cluster of that name.
+    pub host: Option<&'static str>,
     pub headers: Vec<(&'static str, String)>,
     /// Whether it lacks its user's `x-user-id`.
     pub is_anonymous: bool,
@@ -133,6 +135,7 @@ impl Call {
         Self {
             method,
             path: path.into(),
+            host: None,
             headers: Vec::new(),
             is_anonymous: false,
             sender: None,

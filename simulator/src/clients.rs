@@ -141,7 +141,7 @@ impl Clients {
         let mut headers = vec![
             (":method", call.method.to_owned()),
             (":path", call.path),
-            (":authority", self.host.clone()),
+            (":authority", call.host.unwrap_or(&self.host).to_owned()),
         ];
         if !call.is_anonymous {
             headers.push(match request.client {

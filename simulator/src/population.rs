@@ -27,6 +27,8 @@ pub struct Population {
     pub who: Who,
     /// Such as `GET /cart`. A word replaces each `*`.
     pub line: &'static str,
+    /// As [`Call::host`].
+    pub host: Option<&'static str>,
     /// Requests per second.
     pub rate: f64,
     pub answers: [Answers; 2],
@@ -66,6 +68,7 @@ impl Population {
         Self {
             who,
             line: "GET /pages",
+            host: None,
             rate,
             answers,
             envoy: None,
@@ -138,6 +141,7 @@ impl Model {
         let mut call = Call::new(method, Vec::from_iter(segments).join("/"))
             .header("x-visit", visit.number.to_string())
             .header("origin", ORIGIN);
+        call.host = population.host;
         let client = match population.who {
             Who::Crowd | Who::Among(_) => Client::User(self.caller(&population, &mut random)),
             Who::User(user) => Client::User(user),

@@ -303,8 +303,9 @@ mod long {
     async fn every_grafana_panel_has_data() -> Result<()> {
         let queries = panel_queries()?;
         ensure!(queries.len() > 20, "{queries:?}");
+        let policy = POLICY.replace("demo_v2 }", "demo_v2, degrade_to: stable }");
         let setup =
-            Setup::new(POLICY).arguments(&["--guardrail-promql", &guardrail_store().await?]);
+            Setup::new(&policy).arguments(&["--guardrail-promql", &guardrail_store().await?]);
         setup
             .run(async |stack| {
                 let port = Port::free()?;

@@ -9,6 +9,8 @@ use crate::scenario::Setup;
 pub(super) const TO_STABLE: Delivery = Delivery::Misrouted("shop");
 /// To a cluster of no version.
 const ELSEWHERE: Delivery = Delivery::Misrouted("static");
+/// A service that is bound to its clusters never gets the requests of another route.
+const UNBOUND: &str = "bind: null";
 const WRITERS: Population = CROWD.on("POST /pages");
 
 /// This fraction of the candidate's requests goes there.
@@ -23,6 +25,7 @@ const fn astray(to: Delivery, fraction: f64) -> Population {
 const fn own_route(rate: f64) -> Population {
     Population {
         rate,
+        host: Some("static"),
         answers: [delivered(ELSEWHERE, 1.0); 2],
         ..WRITERS
     }
@@ -72,7 +75,7 @@ fn misrouted_candidate_loses_its_share_in_seconds() {
             ),
         ] {
             for seed in seeds_or(0..4) {
-                let mut run = start(seed, weight, &clients, &[]);
+                let mut run = start(seed, weight, &clients, &[UNBOUND]);
                 let took = run.until(60, is_rolled_back);
                 assert!(
                     took.is_some_and(|it| it <= patience[kind]),
@@ -181,7 +184,7 @@ mod long {
             ),
             ("no other requests", 50, vec![own_route(100.0)], Waits),
         ];
-        check(rows, &[]);
+        check(rows, &[UNBOUND, QUICK]);
     }
 
     #[test]

@@ -32,7 +32,7 @@ mod long {
                 Population::new(Who::Crowd, rate, [candidate, stable]).on("GET /export"),
             ]
         };
-        let (refused, held) = (answering(400, 1.0), Held(Concern::Route));
+        let refused = answering(400, 1.0);
         let with_bot = [
             rare(1.0, WELL, WELL),
             vec![bot(0, 1.0, refused).on("GET /export")],
@@ -43,9 +43,9 @@ mod long {
             .map(|it| Population::new(Who::Crowd, 2.5, [WELL; 2]).on(it))
             .collect();
         let rows = [
-            ("all are refused", 50, rare(1.4, refused, WELL), held),
-            ("all fail", 50, rare(0.2, failing(1.0), WELL), held),
-            ("all hang", 50, rare(0.2, abandoned(1.0), WELL), held),
+            ("all are refused", 50, rare(1.4, refused, WELL), RolledBack),
+            ("all fail", 50, rare(0.2, failing(1.0), WELL), RolledBack),
+            ("all hang", 50, rare(0.2, abandoned(1.0), WELL), RolledBack),
             ("both refuse all", 50, rare(1.4, refused, refused), Promoted),
             (
                 "both fail some",

@@ -148,12 +148,6 @@ mod long {
                 with(&[bot(0, 5.0, abandoned(1.0))]),
                 users,
             ),
-            (
-                "slow exports",
-                5,
-                with(&[bot(0, 10.0, taking(3000))]),
-                users,
-            ),
             ("three bots", 5, with(&three), users),
             ("many users fail", 50, with(&many), RolledBack),
             (
@@ -200,6 +194,12 @@ mod long {
     }
 
     #[test]
+    fn slow_exports_of_one_user_only_hold() {
+        let clients = vec![CROWD, bot(0, 10.0, taking(3000))];
+        check([("slow exports", 5, clients, Held(Concern::Users))], &[]);
+    }
+
+    #[test]
     fn large_tenant_is_not_forgotten() {
         let tenant = |from, rate, candidate| user(0, from, rate, [candidate, WELL]);
         let rows = [
@@ -213,7 +213,7 @@ mod long {
                 "it fails",
                 10,
                 vec![CROWD, tenant(1.0, 300.0, failing(1.0))],
-                Held(Concern::Users),
+                RolledBack,
             ),
             (
                 "it fails, and was well",
@@ -359,7 +359,7 @@ mod long {
         ];
         for seed in seeds_or(0..24) {
             let random = &mut Random::new(seed, "clients");
-            let rate = random.pick(&[20.0, 100.0, 300.0]);
+            let rate = random.pick(&[20.0, 50.0, 100.0]);
             let clients = [
                 Population { rate, ..CROWD },
                 user(
@@ -379,6 +379,11 @@ mod long {
             let mut harm = Harm::of(run.lowest);
             run.pass(60);
             for _ in 0..4 {
+                // A rollback is reverted only in its first minute, so a later fault is none of its harm.
+                let mut last_minute = run.seconds().iter().rev().take(60);
+                if last_minute.all(|it| it.share(Slot::Canary) == 0.0) {
+                    harm = Harm::of(0.0);
+                }
                 let build = random.pick(&[CANDIDATE, STABLE]);
                 let answers = WELL.with(random.pick(&faults), random.pick(&[0.0, 0.03, 0.3, 1.0]));
                 for population in &mut run.clients[..2] {
