@@ -303,7 +303,9 @@ mod long {
     async fn every_grafana_panel_has_data() -> Result<()> {
         let queries = panel_queries()?;
         ensure!(queries.len() > 20, "{queries:?}");
-        let policy = POLICY.replace("demo_v2 }", "demo_v2, degrade_to: stable }");
+        // A candidate never fails over, so that panel needs a third version.
+        let versions = "demo_v2 }, { name: v3, cluster: demo_v3, degrade_to: stable }";
+        let policy = POLICY.replace("demo_v2 }", versions);
         let setup =
             Setup::new(&policy).arguments(&["--guardrail-promql", &guardrail_store().await?]);
         setup
