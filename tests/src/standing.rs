@@ -23,7 +23,6 @@ use crate::settle::settle;
 use crate::upstream::Upstream;
 use crate::{binaries, module};
 pub use clients::{Clients, Exchange};
-pub use config::merge;
 
 /// A path that asks for v2.
 pub const V2_PATH: &str = "/api/v2/cart";

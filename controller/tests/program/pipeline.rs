@@ -318,7 +318,7 @@ fn exit_codes_are_documented() {
 fn ramping(listener: &TcpListener, commands: &mpsc::Sender<Value>) {
     let mut release = json!(ombre_engine::testing::Story::new("").detail(|_| {}));
     let own = json!({ "phase": "ramping", "share": 25, "done": "-", "moved": false });
-    ombre_tests::standing::merge(&mut release, own);
+    json_patch::merge(&mut release, &own);
     let release = release.to_string();
     for stream in listener.incoming() {
         let mut stream = BufReader::new(stream.unwrap());

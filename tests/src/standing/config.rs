@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use std::path::Path;
 
 use anyhow::{Context, Result};
+use json_patch::merge;
 use serde_json::{Value, json};
 
 use super::{GatewaySettings, Service, ServiceSettings};
@@ -39,11 +40,11 @@ impl Files<'_> {
             let service = service.with_context(|| format!("`init` left out {}", settings.name))?;
             add_v2(service, settings, self.settings.feed);
             for fields in &settings.fields {
-                merge(service, serde_saphyr::from_str(fields)?);
+                merge(service, &serde_saphyr::from_str(fields)?);
             }
         }
         if self.settings.feed != Feed::File {
-            merge(&mut policy, self.xds_resources());
+            merge(&mut policy, &self.xds_resources());
         }
         fs::create_dir(self.dir.join("policy"))?;
         Ok(fs::write(self.dir.join(POLICY), format!("{policy:#}"))?)
@@ -118,7 +119,7 @@ fn add_v2(service: &mut Value, settings: &ServiceSettings, feed: Feed) {
     let name = &settings.name;
     let mut v2 = json!({ "name": "v2", "cluster": format!("{name}_v2") });
     if settings.has_degrade_to {
-        merge(&mut v2, json!({ "degrade_to": "stable" }));
+        merge(&mut v2, &json!({ "degrade_to": "stable" }));
     }
     let route =
         |kind, path| json!({ "name": format!("{name}-{kind}"), "hosts": [name], "path": path });
@@ -126,11 +127,11 @@ fn add_v2(service: &mut Value, settings: &ServiceSettings, feed: Feed) {
     if feed != Feed::File {
         // Over xDS, only the policy's routes tell the services apart.
         routes.push(route("pages", "/{*rest}"));
-        merge(service, json!({ "bind": null }));
+        merge(service, &json!({ "bind": null }));
     }
     merge(
         service,
-        json!({ "detect": ["accept", "path"], "routes": routes }),
+        &json!({ "detect": ["accept", "path"], "routes": routes }),
     );
     let fields = match settings.has_slots {
         true => json!({
@@ -148,22 +149,7 @@ fn add_v2(service: &mut Value, settings: &ServiceSettings, feed: Feed) {
             "local_breaker": null,
         }),
     };
-    merge(service, fields);
-}
-
-/// Applies a JSON merge patch.
-pub fn merge(target: &mut Value, patch: Value) {
-    match (target, patch) {
-        (Value::Object(target), Value::Object(patch)) => {
-            for (key, value) in patch {
-                match value {
-                    Value::Null => drop(target.remove(&key)),
-                    value => merge(target.entry(key).or_insert(Value::Null), value),
-                }
-            }
-        }
-        (target, patch) => *target = patch,
-    }
+    merge(service, &fields);
 }
 
 fn canary(service: &Service) -> String {

@@ -1,9 +1,9 @@
 //! An API version with builds of its own, as `ombre init --canary shop:v2=...` writes it.
 
+use json_patch::merge;
 use ombre_tests::load::{Load, Shot};
 use ombre_tests::poll::eventually;
 use ombre_tests::release::{IGNORING_LATENCY, LONG, PACE};
-use ombre_tests::standing::merge;
 use ombre_tests::upstream::{Faults, Upstream};
 
 use super::canary::failing;
@@ -43,7 +43,7 @@ impl Api {
                 service["rollout"][key] = value;
             }
             let ignoring_latency = serde_saphyr::from_str(&format!("{{ {IGNORING_LATENCY} }}"))?;
-            merge(&mut service["degrade"], ignoring_latency);
+            merge(&mut service["degrade"], &ignoring_latency);
         }
         site.write("policy.yaml", &policy)?;
         site.serve().await?;

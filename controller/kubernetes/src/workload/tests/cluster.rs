@@ -82,7 +82,7 @@ impl Cluster {
     pub(super) fn patch(&mut self, kind: Kind, name: &str, patch: &Value) {
         let old = self.get(kind, name);
         let mut new = old.clone();
-        merge(&mut new, patch);
+        json_patch::merge(&mut new, patch);
         if new != *old {
             new["metadata"]["generation"] = json!(
                 count(old, "/metadata/generation")
@@ -251,17 +251,4 @@ impl Cluster {
             .then(|| json!({ "reason": "ImagePullBackOff" }));
         self.patch(POD, CANDIDATE, &json!({ "metadata": metadata, "status": { "containerStatuses": [{ "state": { "waiting": waiting } }] } }));
     }
-}
-
-fn merge(target: &mut Value, patch: &Value) {
-    let Value::Object(fields) = patch else {
-        return target.clone_from(patch);
-    };
-    fields
-        .iter()
-        .for_each(|(name, value)| merge(&mut target[name], value));
-    target
-        .as_object_mut()
-        .into_iter()
-        .for_each(|fields| fields.retain(|_, value| !value.is_null()));
 }

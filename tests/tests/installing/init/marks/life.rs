@@ -1,10 +1,10 @@
 //! Releases, a failover and a retirement of adopted versions, for each kind of route.
 
 use futures_util::future::try_join_all;
+use json_patch::merge;
 use ombre_tests::grpc_load::{GrpcLoad, call_once};
 use ombre_tests::load::{Load, Shot};
 use ombre_tests::release::{IGNORING_LATENCY, PACE};
-use ombre_tests::standing::merge;
 use ombre_tests::upstream::{Faults, GRPC_METHOD, GRPC_V2_METHOD, Upstream};
 
 use super::super::canary::failing;
@@ -70,9 +70,9 @@ impl Api {
         site.edit("policy.yaml", "# degrade_to", "degrade_to")?;
         edit_services(&site, |services| {
             let ignoring_latency = serde_saphyr::from_str(&format!("{{ {IGNORING_LATENCY} }}"))?;
-            merge(&mut services[1]["degrade"], ignoring_latency);
+            merge(&mut services[1]["degrade"], &ignoring_latency);
             let quick = json!({ "weight": 50, "watch": "1s" });
-            merge(&mut services[1]["rollout"], quick);
+            merge(&mut services[1]["rollout"], &quick);
             Ok(())
         })?;
         site.serve().await?;
@@ -178,7 +178,7 @@ curl -s $slot/control -H content-type:application/json -d '{{}}'"#
             services[0]["versions"] = json!([{ "name": "v2", "member": "shop-v2" }]);
             merge(
                 &mut services[0],
-                json!({ "default": "v2", "retired": ["v1"] }),
+                &json!({ "default": "v2", "retired": ["v1"] }),
             );
             Ok(())
         })?;
