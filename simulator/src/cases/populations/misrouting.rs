@@ -75,7 +75,9 @@ fn misrouted_candidate_loses_its_share_in_seconds() {
             ),
         ] {
             for seed in seeds_or(0..4) {
-                let mut run = start(seed, weight, &clients, &[UNBOUND]);
+                let has_own_route = clients.iter().any(|it| it.host.is_some());
+                let fields = Vec::from_iter(has_own_route.then_some(UNBOUND));
+                let mut run = start(seed, weight, &clients, &fields);
                 let took = run.until(60, is_rolled_back);
                 assert!(
                     took.is_some_and(|it| it <= patience[kind]),

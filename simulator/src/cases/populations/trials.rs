@@ -121,6 +121,21 @@ fn bot_without_cookies_is_set_aside_at_100_percent_too() {
     assert!(run.until(120, |it| it.share() == 0.0).is_some());
 }
 
+#[test]
+fn bot_without_cookies_hides_no_failing_first_visits() {
+    let crowd = Population {
+        rate: 30.0,
+        ..CROWD
+    };
+    let newcomers = Population::new(Who::Strangers, 6.0, [WELL; 2]);
+    let clients = [newcomers, crowd, bot_without_cookies(3.0)];
+    let mut run = ramp(0, &[50, 100], &clients, &[]);
+    assert!(run.until(600, |it| it.share() == 100.0).is_some());
+
+    run.clients[0].answers[CANDIDATE] = failing(1.0);
+    assert!(run.until(120, |it| it.share() == 0.0).is_some(), "{run}");
+}
+
 mod long {
     use super::*;
 

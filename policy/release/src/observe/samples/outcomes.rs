@@ -63,7 +63,7 @@ pub struct Row {
     pub latency: Histogram,
     /// How many of these latencies are above the limit.
     pub slow: u64,
-    /// Whether the filter minted their unit: they are first visits, or come from clients that keep no cookies.
+    /// Whether they came without the unit that the filter mints: first visits, and clients that keep no cookies.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub minted: bool,
     /// How many of its successful responses had each shape.
