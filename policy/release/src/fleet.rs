@@ -18,7 +18,7 @@ use std::collections::BTreeMap;
 use ombre_plan::share::Share;
 use serde::{Deserialize, Serialize};
 
-use crate::breaker::{BreakerChange, BreakerSet, Watched};
+use crate::breaker::{BreakerChange, BreakerSet};
 use crate::duration::Moment;
 use crate::judge::Assessment;
 use crate::machine::{
@@ -27,6 +27,7 @@ use crate::machine::{
 use crate::observe::outage;
 pub use crate::observe::{PodState, ReleaseSamples, RouteSamples, Tick};
 pub use crate::spec::{Attempt, CriticalRoute, ReleaseSpec};
+use crate::tick::Side;
 pub use crate::trial::preemption::WayBack;
 pub use member::Member;
 pub use permits::{MoveRequest, admit};
@@ -230,14 +231,17 @@ impl Fleet {
     /// filters report, its breaker counts only if the release's own requests fail too.
     #[must_use]
     pub fn circuits(&self, member: &Member) -> Circuits {
-        let circuit = |cluster: &str, own: &Watched| match member.observed().evidence.has_rows() {
-            true => own.confirms(self.breakers.circuit(cluster)),
-            false => self.breakers.circuit(cluster),
+        let observed = member.observed();
+        let circuit = |cluster: &str, side| {
+            let circuit = self.breakers.circuit(cluster);
+            match observed.evidence.has_rows() {
+                true => circuit.confirmed_by(observed.breakers[side].circuit()),
+                false => circuit,
+            }
         };
-        let [candidate, stable] = &member.observed().breakers;
         Circuits {
-            candidate: circuit(&member.spec.candidate_cluster, candidate),
-            stable: circuit(&member.spec.stable_cluster, stable),
+            candidate: circuit(&member.spec.candidate_cluster, Side::Candidate),
+            stable: circuit(&member.spec.stable_cluster, Side::Stable),
         }
     }
 

@@ -35,5 +35,5 @@ pub mod wilson;
 pub use decide::verdict;
 use detect::checks;
 pub use detect::{breaker, guardrail, judge, triggers};
-use observe::{availability, slowness, table};
 pub use observe::{evidence, lane, samples};
+use observe::{history, requests, slowness, table};

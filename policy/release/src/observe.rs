@@ -2,16 +2,18 @@
 //! be compared, keeps the rest in windows and tables, and runs the [detectors](crate::detect) on them. Its output is a
 //! raw judgement, and the [`Observations`] that all later stages read.
 
-pub(crate) mod availability;
+mod availability;
 mod capacity;
 pub(crate) mod contract;
 mod critical;
 pub mod evidence;
+pub(crate) mod history;
 mod hosts;
 mod input;
 mod judging;
 pub mod lane;
 pub(crate) mod outage;
+pub(crate) mod requests;
 mod routing;
 pub mod samples;
 pub(crate) mod slowness;
@@ -22,7 +24,7 @@ use std::collections::BTreeMap;
 use ombre_plan::outcomes::ExpectedChange;
 use ombre_plan::share::Share;
 
-use crate::breaker::Watched;
+use crate::breaker::Breaker;
 use crate::checks::Situation;
 use crate::duration::Moment;
 use crate::finding::{Count, Finding};
@@ -59,8 +61,8 @@ pub(crate) struct Observations {
     pub(crate) availability: Availability,
     pub(crate) slowness: Slowness,
     pub(crate) capacity: Capacity,
-    /// The breakers of the release's own requests: the candidate's and the stable version's.
-    pub(crate) breakers: [Watched; 2],
+    /// The breakers of the release's own requests.
+    pub(crate) breakers: Sides<Breaker>,
     pub(crate) guardrails: Guardrails,
     pub(crate) hosts: HostWatch,
     pub(crate) routing: RoutingWatch,
@@ -89,7 +91,7 @@ impl Observations {
             availability: Availability::default(),
             slowness: Slowness::default(),
             capacity: Capacity::default(),
-            breakers: Default::default(),
+            breakers: Sides::default(),
             guardrails: Guardrails::default(),
             hosts: HostWatch::default(),
             routing: RoutingWatch::default(),
@@ -194,7 +196,7 @@ impl Observations {
         // Only the requests after a trial can show that a fault has come back with the users.
         if before.phase.share() == Share::SMALLEST && view.share() > Share::SMALLEST {
             self.evidence.table.restart_trends();
-            self.availability.forget(Side::Candidate);
+            self.availability.begin_anew(Side::Candidate);
         }
         if before.phase.share() != view.share() {
             self.restart_windows(view, before.phase.name());
@@ -233,7 +235,7 @@ impl Observations {
         self.routing.forget_candidate();
         self.critical = CriticalRoutes::default();
         self.contract = Contract::default();
-        self.availability = Availability::default();
+        self.availability.begin_attempt();
         self.slowness = Slowness::default();
         self.capacity = Capacity::default();
     }

@@ -11,12 +11,14 @@ use schemars::JsonSchema;
 use serde::Serialize;
 
 use crate::duration::{Millis, Moment};
+use crate::history::History;
 use crate::jitter::Jitter;
 use crate::ppm::Ppm;
 use crate::samples::Sum;
-pub(crate) use set::Watched;
 pub use set::{BreakerChange, BreakerSet, ClusterChange, Refreshed};
 
+/// The time over which the failure rate is taken.
+const WINDOW: Millis = Millis::from_secs(10);
 /// The failure rate that opens a breaker.
 const FAILING: Ppm = Ppm::new(500_000);
 /// The least number of requests for that rate.
@@ -63,6 +65,8 @@ pub struct Breaker {
     phase: BreakerPhase,
     /// How many times it opened without closing.
     opened: usize,
+    /// When it last closed. The failures that opened it are over then, and must not open it again.
+    closed_at: Moment,
 }
 
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -80,7 +84,26 @@ enum BreakerPhase {
     },
 }
 
+impl Circuit {
+    /// This circuit, as far as another breaker confirms it.
+    pub(crate) const fn confirmed_by(self, other: Self) -> Self {
+        match (self, other) {
+            (Self::Closed, _) | (_, Self::Closed) => Self::Closed,
+            (Self::Open, Self::Open) => Self::Open,
+            _ => Self::HalfOpen,
+        }
+    }
+}
+
 impl Breaker {
+    /// Takes the tick that ends `now`, which the history already has.
+    pub(crate) fn follow(&mut self, history: &History, now: Moment, jitter: Jitter) {
+        let window = history.last(now, WINDOW);
+        self.tick(now, jitter);
+        self.probe(&window.newest(1).sum(), now, jitter);
+        self.observe(&window.after(self.closed_at).sum(), now, jitter);
+    }
+
     /// Takes the counts of the window that ends `now`. Opens a closed breaker if its failure rate is too high.
     pub fn observe(&mut self, window: &Sum, now: Moment, jitter: Jitter) {
         self.failure_rate = Ppm::of(window.errors, window.requests);
@@ -97,7 +120,7 @@ impl Breaker {
             BreakerPhase::Open { until, .. } if now >= until => self.half_open(now),
             BreakerPhase::HalfOpen { until, succeeded } if now >= until => {
                 if succeeded > 0 {
-                    self.close();
+                    self.close(now);
                 } else {
                     self.reopen(now, jitter);
                 }
@@ -128,7 +151,7 @@ impl Breaker {
         if Ppm::of(tick.errors, tick.requests) >= FAILING {
             self.open(now, jitter);
         } else if *succeeded >= PROBES {
-            self.close();
+            self.close(now);
         }
     }
 
@@ -175,8 +198,11 @@ impl Breaker {
         };
     }
 
-    fn close(&mut self) {
-        *self = Self::default();
+    fn close(&mut self, now: Moment) {
+        *self = Self {
+            closed_at: now,
+            ..Self::default()
+        };
     }
 }
 

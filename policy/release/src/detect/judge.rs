@@ -22,7 +22,8 @@ use super::triggers::sustained::Breach;
 use crate::duration::{Millis, Moment};
 use crate::evidence::{Repeats, Retraction, Side, Sides};
 use crate::finding::Check;
-use crate::samples::{Histogram, Sample, Sum, Window};
+use crate::history::{Bucket, History};
+use crate::samples::{Histogram, Sample, Sum};
 use crate::settings::Settings;
 use crate::wilson;
 pub use baseline::Baseline;
@@ -43,8 +44,8 @@ const MIN_ANSWERS: u64 = 20;
 #[derive(Debug, Clone)]
 pub struct Judge {
     settings: Settings,
-    candidate: Window,
-    stable: Window,
+    candidate: History,
+    stable: History,
     memory: Memory,
     /// When the share last changed by a step, which is where windows begin, and when it last changed at all.
     stepped: Moment,
@@ -70,11 +71,9 @@ impl Judge {
     /// Empty windows under `settings`.
     #[must_use]
     pub fn new(settings: Settings) -> Self {
-        let evidence = settings.evidence;
-        let window = || Window::new(evidence.interval, evidence.longest);
         Self {
-            candidate: window(),
-            stable: window(),
+            candidate: History::default(),
+            stable: History::default(),
             memory: Memory::default(),
             stepped: Moment::default(),
             moved: Moment::default(),
@@ -142,7 +141,13 @@ impl Judge {
         if is_step {
             self.stepped = at;
         }
-        if self.stable.sum(at, self.settings.evidence.short).requests == 0 {
+        if self
+            .stable
+            .last(at, self.settings.evidence.short)
+            .sum()
+            .requests
+            == 0
+        {
             self.memory.begin_probe();
         }
     }
@@ -195,11 +200,14 @@ impl Judge {
             (Sample::Unknown(gap), _) | (_, Sample::Unknown(gap)) => Some(*gap),
             _ => None,
         };
-        let tick = Sum::of(&candidate, self.settings.evidence.interval);
-        if !self.candidate.push(at, candidate) {
+        let evidence = self.settings.evidence;
+        let [candidate, stable] =
+            [candidate, stable].map(|sample| Bucket::new(at, evidence.interval, sample));
+        let tick = candidate.sum();
+        if !self.candidate.push(candidate, evidence.longest) {
             return None;
         }
-        self.stable.push(at, stable);
+        self.stable.push(stable, evidence.longest);
         if let Some(gap) = gap {
             return Some(Judgement {
                 assessment: Assessment::Unknown(gap),
@@ -247,7 +255,7 @@ impl Judge {
         judgement.score = self.score(at);
         judgement.drift = self.drift(&judgement);
         judgement.outage_window = self.settings.outage.as_ref().map(|settings| {
-            let base = self.candidate.sum(at, self.settings.evidence.window);
+            let base = self.candidate.last(at, self.settings.evidence.window).sum();
             outage::in_window(settings, &base)
         });
         self.count(&breach, &judgement);
@@ -276,7 +284,7 @@ impl Judge {
             assessment: Assessment::Idle,
             span,
             candidate,
-            stable: self.stable.sum(at, span),
+            stable: self.stable.last(at, span).sum(),
             score: None,
             drift: None,
             breach: None,
@@ -294,7 +302,7 @@ impl Judge {
 
     fn score(&self, at: Moment) -> Option<ScoreCheck> {
         let settings = self.settings.score.as_ref()?;
-        let short = self.candidate.sum(at, self.settings.evidence.short);
+        let short = self.candidate.last(at, self.settings.evidence.short).sum();
         if short.requests < self.settings.guards.min_requests {
             return None;
         }
@@ -302,7 +310,8 @@ impl Judge {
         let requests = short.requests as f64;
         let p95 = self
             .candidate
-            .latency(at, self.settings.evidence.short)
+            .last(at, self.settings.evidence.short)
+            .latency()
             .quantile(0.95)?;
         (secs > 0.0).then(|| {
             let errors = short.errors as f64 / requests;
@@ -327,7 +336,7 @@ impl Judge {
                 .filter(|_| self.settings.checks(Check::Baseline))?;
             return drift::check(settings, &candidate, &before).filter(|check| check.above);
         }
-        let newest = drift::check(settings, &candidate, &self.stable.sum(at, span));
+        let newest = drift::check(settings, &candidate, &self.stable.last(at, span).sum());
         newest.filter(|check| check.differs).or_else(|| {
             let check = drift::check(settings, &judgement.candidate, &judgement.stable)?;
             let check = DriftCheck {
@@ -343,11 +352,11 @@ impl Judge {
     /// version surely has: a candidate that is better than a stable version above the limit makes nothing worse.
     fn allowed(&self, at: Moment, slow: f64) -> Allowed {
         let evidence = &self.settings.evidence;
-        let sums = [evidence.window, evidence.longest].map(|span| self.stable.sum(at, span));
+        let sums = [evidence.window, evidence.longest].map(|span| self.stable.last(at, span).sum());
         let surely = sums.map(|sum| wilson::lower(sum.errors, sum.requests));
         let step = self.of_step(at, evidence.longest);
-        let [own, stable] =
-            [&self.candidate, &self.stable].map(|window| window.sum(at, step).error_counts());
+        let [own, stable] = [&self.candidate, &self.stable]
+            .map(|history| history.last(at, step).sum().error_counts());
         let background = self
             .memory
             .background

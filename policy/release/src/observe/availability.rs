@@ -4,12 +4,12 @@
 //! requests is neither serving nor out, whatever it did before. It reads the release's own samples, which older filters,
 //! statistics and recordings have too.
 
-use std::collections::VecDeque;
-use std::ops::Add;
-
+use super::history::{Bucket, History, Span};
+use super::requests::Requests;
 use crate::duration::{Millis, Moment};
-use crate::finding::{Count, Measure};
-use crate::samples::{Ending, Row, Sample};
+use crate::finding::Count;
+use crate::samples::{Row, Sample};
+use crate::settings::Settings;
 use crate::tick::{Side, Sides};
 use crate::wilson;
 
@@ -23,8 +23,6 @@ const LEAST_SERVED: u64 = 3;
 /// A version serves if it loses at most this fraction of its requests, and is out if it loses more than half.
 const SERVING: f64 = 0.3;
 const OUT: f64 = 0.5;
-/// A version hangs if this fraction of its requests gets no timely answer.
-const HANGING: f64 = 0.9;
 /// A response is as good as none at this multiple of the latency limit.
 const CRAWLING: u64 = 4;
 /// Filters report an open request within this time.
@@ -33,22 +31,15 @@ const REPORTED: Millis = Millis::from_secs(25);
 /// The recent requests of both versions.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Availability {
-    /// Newest first.
-    ticks: VecDeque<(Moment, Sides<Requests>)>,
+    /// All their requests, but for those of the users who are set aside.
+    history: Sides<History>,
+    /// When the candidate last started again without its past.
+    attempt: Moment,
+    /// A version's earlier requests say nothing about it now.
+    since: Sides<Moment>,
     /// Whether the service is known to answer promptly when it is well. Otherwise late and abandoned requests are not held
     /// against a version, because they may be long polls or long computations.
     is_prompt: bool,
-}
-
-/// Requests by what their clients got.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) struct Requests {
-    pub(crate) all: u64,
-    failed: u64,
-    refused: u64,
-    abandoned: u64,
-    /// Answered far too late.
-    late: u64,
 }
 
 /// The newest ticks in which a version has been out, or has been serving.
@@ -65,20 +56,13 @@ impl Availability {
         &mut self,
         samples: &Sides<Sample>,
         rows: Sides<&[Row]>,
-        limit: Millis,
+        settings: &Settings,
         now: Moment,
     ) {
-        let too_late = limit.saturating_mul(CRAWLING);
-        self.add(
-            Sides::of(|side| Requests::of(&samples[side], rows[side], too_late)),
-            now,
-        );
-    }
-
-    fn add(&mut self, tick: Sides<Requests>, now: Moment) {
-        self.ticks.retain(|(at, _)| now.since(*at) < KEPT);
-        if tick != Sides::default() {
-            self.ticks.push_front((now, tick));
+        let too_late = settings.limits.latency.saturating_mul(CRAWLING);
+        for side in Side::BOTH {
+            let bucket = Bucket::new(now, settings.evidence.interval, samples[side].clone());
+            self.history[side].push(bucket.with_unanswered(rows[side], too_late), KEPT);
         }
         self.is_prompt = self.is_prompt
             || Side::BOTH
@@ -88,40 +72,49 @@ impl Availability {
 
     /// A version's long requests show late, unless the other version proves that there are no short ones beside them.
     fn answers_promptly(&self, side: Side, now: Moment) -> bool {
-        let after = |side: Side, moment| {
-            let ticks = self.ticks.iter().filter(|(at, _)| *at > moment);
-            ticks.fold(Requests::default(), |sum, (_, tick)| sum + tick[side])
-        };
+        let after = |side: Side, moment| Requests::within(self.span(side).after(moment));
         let (own, other) = (
             after(side, now.before(REPORTED)),
             after(side.other(), now.before(Millis::from_secs(10))),
         );
-        let has_lasted = self
-            .ticks
-            .iter()
-            .any(|(at, tick)| tick[side].all > 0 && now.since(*at) >= REPORTED);
+        let mut buckets = self.span(side).buckets();
+        let has_lasted = buckets.any(|it| Requests::of(it).all > 0 && now.since(it.at) >= REPORTED);
         let is_alone = other.unanswered() >= LEAST_LOST && other.missed().hits == other.all;
         let answered = own.all - own.missed().hits;
         answered >= LEAST_LOST && own.unanswered() <= answered / 10 && (has_lasted || is_alone)
     }
 
-    /// Forgets one version's requests.
-    pub(crate) fn forget(&mut self, side: Side) {
-        for (_, tick) in &mut self.ticks {
-            tick[side] = Requests::default();
-        }
+    pub(super) fn history(&self, side: Side) -> &History {
+        &self.history[side]
+    }
+
+    /// The ticks since the candidate last started again.
+    pub(super) fn attempt(&self) -> Sides<Span<'_>> {
+        Sides::of(|side| self.history[side].after(self.attempt))
+    }
+
+    /// Lets the candidate start again without its past.
+    pub(super) fn begin_attempt(&mut self) {
+        self.attempt = self.newest_tick();
+        self.is_prompt = false;
+    }
+
+    /// Lets only a version's later requests count.
+    pub(crate) fn begin_anew(&mut self, side: Side) {
+        self.since[side] = self.newest_tick();
     }
 
     /// Whether neither version has had a request for a minute.
     pub(crate) fn is_idle(&self) -> bool {
-        self.ticks.is_empty()
+        let Sides { candidate, stable } = self.attempt();
+        Requests::within(candidate) + Requests::within(stable) == Requests::default()
     }
 
     /// The requests of the ticks after a moment.
     pub(crate) fn after(&self, moment: Moment) -> Sides<Requests> {
         Sides::of(|side| {
             let ticks = self.ticks(side).take_while(|(at, _)| *at > moment);
-            ticks.fold(Requests::default(), |sum, (_, tick)| sum + tick)
+            ticks.map(|(_, tick)| tick).sum()
         })
     }
 
@@ -143,8 +136,7 @@ impl Availability {
 
     /// Whether clients have given up on most of a version's fresh requests. Those may be long polls.
     pub(crate) fn is_abandoned(&self, side: Side, now: Moment) -> bool {
-        let fresh = self.ticks.iter().filter(|(at, _)| now.since(*at) < FRESH);
-        let fresh = fresh.fold(Requests::default(), |sum, (_, tick)| sum + tick[side]);
+        let fresh = Requests::within(self.span(side).after(now.before(FRESH)));
         fresh.abandoned > fresh.all / 2
     }
 
@@ -207,18 +199,28 @@ impl Availability {
     fn ticks(&self, side: Side) -> impl Iterator<Item = (Moment, Requests)> {
         // A late answer is better than an error. The candidate's only count to show that both versions are slow.
         let counts_late =
-            side == Side::Stable || self.ticks.iter().any(|(_, tick)| tick.stable.late > 0);
-        let ticks = self.ticks.iter().map(move |(at, tick)| {
-            let mut requests = tick[side];
+            side == Side::Stable || self.span(Side::Stable).buckets().any(|it| it.late > 0);
+        let ticks = self.span(side).buckets().map(move |bucket| {
+            let mut requests = Requests::of(bucket);
             if !self.is_prompt {
                 requests.abandoned = 0;
             }
             if !(self.is_prompt && counts_late) {
                 requests.late = 0;
             }
-            (*at, requests)
+            (bucket.at, requests)
         });
         ticks.filter(|(_, tick)| tick.all > 0)
+    }
+
+    /// The ticks that say something about a version.
+    fn span(&self, side: Side) -> Span<'_> {
+        self.history[side].after(self.attempt.max(self.since[side]))
+    }
+
+    fn newest_tick(&self) -> Moment {
+        let newest = self.history.candidate.newest();
+        newest.map(|it| it.at).unwrap_or_default()
     }
 }
 
@@ -228,119 +230,43 @@ impl Run {
     }
 }
 
-impl Requests {
-    fn of(sample: &Sample, rows: &[Row], too_late: Millis) -> Self {
-        let Sample::Counted(counts) = sample else {
-            return Self::default();
-        };
-        let abandoned = rows.iter().map(|row| row.count(Ending::is_unfinished));
-        // The sample counts them as errors once the version is known to hang.
-        let untimed = counts
-            .requests
-            .saturating_sub(counts.errors)
-            .saturating_sub(counts.timed);
-        Self {
-            all: counts.requests,
-            failed: counts.errors,
-            refused: counts.client_errors,
-            abandoned: abandoned.fold(0, u64::saturating_add).min(untimed),
-            late: counts
-                .latency
-                .at_or_above(too_late.get().saturating_mul(1000)),
-        }
-    }
-
-    /// Those that failed, and those without an answer if the version hangs.
-    pub(crate) fn lost(self) -> Count {
-        match self.missed() {
-            missed if missed.ratio() >= HANGING => missed,
-            _ => (self.failed, self.all).into(),
-        }
-    }
-
-    /// Those that were lost or got a 4xx.
-    pub(crate) fn harmed(self) -> Count {
-        (
-            self.lost().hits.saturating_add(self.refused).min(self.all),
-            self.all,
-        )
-            .into()
-    }
-
-    /// What most of the harmed requests have in common.
-    pub(crate) fn measure(self) -> Measure {
-        match self.lost().hits {
-            lost if self.refused > lost => Measure::Refused,
-            lost if lost / 2 > self.failed => Measure::Unfinished,
-            _ => Measure::Failed,
-        }
-    }
-
-    /// Whether most of them were answered, but far too late.
-    pub(crate) const fn are_late(self) -> bool {
-        self.late > self.all / 2
-    }
-
-    const fn unanswered(self) -> u64 {
-        self.abandoned.saturating_add(self.late)
-    }
-
-    fn missed(self) -> Count {
-        (
-            self.failed.saturating_add(self.unanswered()).min(self.all),
-            self.all,
-        )
-            .into()
-    }
-}
-
-impl Add for Requests {
-    type Output = Self;
-
-    fn add(self, other: Self) -> Self {
-        Self {
-            all: self.all.saturating_add(other.all),
-            failed: self.failed.saturating_add(other.failed),
-            refused: self.refused.saturating_add(other.refused),
-            abandoned: self.abandoned.saturating_add(other.abandoned),
-            late: self.late.saturating_add(other.late),
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     #[cfg(target_arch = "wasm32")]
     use wasm_bindgen_test::wasm_bindgen_test as test;
 
     use super::*;
+    use crate::samples::{Counts, Ending};
 
     /// Each character is a second with ten requests, which are served (`.`), fail (`x`) or hang (`h`). In `p`, nine are
     /// abandoned long polls.
     fn after(candidate: &str, stable: &str) -> (Availability, Moment) {
-        let requests = |second| {
-            let (all, failed, abandoned) = match second {
+        let tick = |second| {
+            let (requests, errors, abandoned) = match second {
                 '.' => (10, 0, 0),
                 'x' => (10, 10, 0),
                 'h' => (10, 0, 10),
                 'p' => (10, 0, 9),
                 _ => (0, 0, 0),
             };
-            Requests {
-                all,
-                failed,
-                abandoned,
-                ..Requests::default()
-            }
+            let counts = Counts {
+                requests,
+                errors,
+                ..Counts::default()
+            };
+            let row = Row {
+                endings: [(Ending::Abandoned, abandoned)].into(),
+                ..Row::default()
+            };
+            (Sample::fresh(counts), [row])
         };
         let (mut availability, mut now) = (Availability::default(), Moment::default());
-        for (candidate, stable) in candidate
-            .chars()
-            .map(requests)
-            .zip(stable.chars().map(requests))
-        {
+        for (candidate, stable) in candidate.chars().map(tick).zip(stable.chars().map(tick)) {
+            let both = Sides { candidate, stable };
+            let samples = Sides::of(|side| both[side].0.clone());
+            let rows = Sides::of(|side| both[side].1.as_slice());
             now = now.after(Millis::from_secs(1));
-            availability.add(Sides { candidate, stable }, now);
+            availability.observe(&samples, rows, &Settings::default(), now);
         }
         (availability, now)
     }

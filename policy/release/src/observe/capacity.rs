@@ -1,12 +1,11 @@
 //! Notices a version that cannot carry its share: its queue grows, or it sheds what a step has added.
 
-use std::collections::VecDeque;
-
 use ombre_plan::share::Share;
 
 use crate::detect::queue;
 use crate::duration::{Millis, Moment};
 use crate::finding::Count;
+use crate::history::Span;
 use crate::machine::Saturation;
 use crate::samples::{Ending, Histogram, Row, Sample};
 use crate::tick::{Side, Sides};
@@ -14,7 +13,8 @@ use crate::wilson;
 
 /// A queue is looked for in spans of one tick, and in longer ones, which show a slight overload.
 const SPAN_TICKS: [usize; 2] = [1, 4];
-const KEPT_TICKS: usize = 12;
+/// Three of the longer spans.
+const QUEUE_TICKS: usize = 12;
 /// A version that has scaled down completes very few requests.
 const MIN_SPAN_REQUESTS: u64 = 3;
 /// Once clients give up, no latency shows the queue any more. It is presumed to last this long.
@@ -38,8 +38,6 @@ const MORE_DELAYED: f64 = 0.15;
 
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Capacity {
-    /// The newest tick comes first.
-    latencies: VecDeque<Sides<Histogram>>,
     queued: Sides<Option<Moment>>,
     /// At the highest share so far.
     step: Step,
@@ -73,24 +71,18 @@ struct Step {
 }
 
 impl Capacity {
-    /// Adds a tick. Returns whether a queue has just shown.
+    /// Takes the ticks of the attempt, and the candidate's newest one in detail. Returns whether a queue has just shown.
     pub(super) fn observe(
         &mut self,
-        samples: &Sides<Sample>,
-        candidate_rows: &[Row],
+        attempt: Sides<Span<'_>>,
+        (sample, rows): (&Sample, &[Row]),
         share: Share,
         limit: Millis,
         now: Moment,
     ) -> bool {
-        self.latencies.truncate(KEPT_TICKS - 1);
-        self.latencies
-            .push_front(Sides::of(|side| match &samples[side] {
-                Sample::Counted(counts) => counts.latency.clone(),
-                _ => Histogram::default(),
-            }));
         let mut is_new = false;
         for side in Side::BOTH {
-            if self.has_growing_queue(side, limit, now) {
+            if self.has_growing_queue(attempt, side, limit, now) {
                 is_new |= !self.is_queueing(side, now);
                 self.queued[side] = Some(now);
             }
@@ -106,7 +98,7 @@ impl Capacity {
             };
             (self.saturation, self.slowdown, self.room) = (None, None, Room::Enough);
         } else if share == self.step.share {
-            self.step.add(&samples.candidate, candidate_rows, now);
+            self.step.add(sample, rows, now);
             self.saturation = self
                 .saturation
                 .filter(|_| !self.step.is_healthy())
@@ -177,32 +169,33 @@ impl Capacity {
     }
 
     /// A healthy step shows that the service has no long computations, whose first responses look like a queue too.
-    fn has_growing_queue(&self, side: Side, limit: Millis, now: Moment) -> bool {
+    fn has_growing_queue(
+        &self,
+        attempt: Sides<Span<'_>>,
+        side: Side,
+        limit: Millis,
+        now: Moment,
+    ) -> bool {
         // A rollback ends the job, so it needs a longer queue than the end of a trial does.
         let (min_latency, applies) = match side {
             Side::Candidate => (limit.saturating_mul(2), now.since(self.step.since) <= ONSET),
             Side::Stable => (limit, true),
         };
+        let latencies = |side: Side| attempt[side].newest(QUEUE_TICKS).latencies();
         let newest = |side: Side| {
-            self.latencies
-                .iter()
-                .find_map(|it| it[side].quantile(0.5))
+            latencies(side)
+                .find_map(|it| it.quantile(0.5))
                 .unwrap_or(0.0)
         };
         let grows = |ticks| {
-            let growth = queue::growth(
-                self.latencies.iter().map(|it| &it[side]),
-                ticks,
-                MIN_SPAN_REQUESTS,
-            );
+            let growth = queue::growth(latencies(side), ticks, MIN_SPAN_REQUESTS);
             growth.is_some_and(|it| it.latency >= min_latency.get() as f64)
         };
         applies
             && self.last_healthy.is_some()
-            && self
-                .latencies
-                .front()
-                .is_some_and(|it| it[side].at_or_above(limit.get().saturating_mul(1000)) > 0)
+            && latencies(side)
+                .next()
+                .is_some_and(|it| it.at_or_above(limit.get().saturating_mul(1000)) > 0)
             && newest(side) > 2.0 * newest(side.other())
             && SPAN_TICKS.into_iter().any(grows)
     }

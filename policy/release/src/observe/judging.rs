@@ -6,7 +6,7 @@ use super::contract::Intake;
 use super::{Observations, ReleaseSamples, RouteSamples, Tick, outage};
 use crate::checks;
 use crate::duration::Moment;
-use crate::evidence::{Sides, TickRows};
+use crate::evidence::{Side, Sides, TickRows};
 use crate::finding::{Check, Defect, Finding, Level, Measure, deciding};
 use crate::judge::{Assessment, Judge, Judgement, TrialSpan};
 use crate::machine::Phase;
@@ -67,11 +67,15 @@ impl Observations {
         let critical = self.add_rows(view, own, all, span.is_warmup);
         self.compare_contract(view, all);
         let whole = self.evidence.whole(totals(own), rows);
-        self.availability
-            .observe(&whole, rows, settings.limits.latency, now);
+        self.availability.observe(&whole, rows, settings, now);
+        if self.evidence.has_rows() {
+            for side in Side::BOTH {
+                self.breakers[side].follow(self.availability.history(side), now, all.jitter());
+            }
+        }
 
         if view.has_deadline() {
-            self.observe_capacity(view, &whole, rows.candidate);
+            self.observe_capacity(view, &whole.candidate, rows.candidate);
         }
         if outage::is_fix_serving(view, self, now) {
             // Judge in this tick, because each second loses the requests of the remaining users.
@@ -81,7 +85,7 @@ impl Observations {
             self.judge_totals(view, self.evidence.compared(None, totals(own), rows), span);
         let is_scheduled = scheduled.is_some();
         let outage = self
-            .judge_outage(whole, all, span)
+            .judge_outage(whole, span)
             .filter(|_| !scheduled.as_ref().is_some_and(has_fired));
         let mut judgement = outage.or(scheduled).or_else(|| {
             let is_urgent = self.routing.fires() || self.has_urgent_check(view);
@@ -125,13 +129,13 @@ impl Observations {
         self.contract.compare(table, view, now);
     }
 
-    fn observe_capacity(&mut self, view: ReleaseView<'_>, whole: &Sides<Sample>, rows: &[Row]) {
+    fn observe_capacity(&mut self, view: ReleaseView<'_>, sample: &Sample, rows: &[Row]) {
         let (share, limit, now) = (view.share(), view.spec.settings.limits.latency, self.ticked);
-        if self.capacity.observe(whole, rows, share, limit, now) {
+        let (attempt, newest) = (self.availability.attempt(), (sample, rows));
+        if self.capacity.observe(attempt, newest, share, limit, now) {
             // Judge in this tick, because each second lengthens the queue.
             self.judge.follow(Moment::default());
         }
-        let newest = (&whole.candidate, rows);
         if self.capacity.has_caught_up(newest, share, limit, now)
             && view.findings().iter().any(|it| it.level > Level::Clear)
         {
@@ -232,19 +236,11 @@ impl Observations {
     }
 
     /// Returns an outage among the requests that have chosen the candidate themselves.
-    fn judge_outage(
-        &mut self,
-        whole: Sides<Sample>,
-        all: &Tick,
-        span: TrialSpan,
-    ) -> Option<Judgement> {
+    fn judge_outage(&mut self, whole: Sides<Sample>, span: TrialSpan) -> Option<Judgement> {
         if !self.evidence.has_rows() {
             return None;
         }
         let Sides { candidate, stable } = whole;
-        for (breaker, sample) in self.breakers.iter_mut().zip([&candidate, &stable]) {
-            breaker.tick(sample, all.interval, self.ticked, all.jitter());
-        }
         let judgement = self
             .outage_judge
             .observe(self.ticked, candidate, stable, span);

@@ -3,7 +3,7 @@
 use ombre_plan::share::Share;
 
 use super::Observations;
-use crate::availability::Run;
+use super::availability::Run;
 use crate::duration::{Millis, Moment};
 use crate::finding::{Check, Count, Finding, Level, Measure};
 use crate::machine::Retry;

@@ -5,8 +5,8 @@ mod coverage;
 mod histogram;
 mod outcomes;
 mod statuses;
+mod sum;
 mod tally;
-mod window;
 
 use schemars::JsonSchema;
 use serde::de::Error as _;
@@ -18,8 +18,8 @@ pub use outcomes::{
     Content, Details, Ending, EnvoyOutcomes, Exemplar, Outcomes, Row, Shape, UserSketch,
 };
 pub use statuses::Statuses;
+pub use sum::Sum;
 pub use tally::rows_of;
-pub use window::{Sum, Window};
 
 /// What is known of one version in one tick.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -1,7 +1,6 @@
 //! The faults of a candidate that has all users, and for how long the result of a step back stands for them.
 
 use super::step_back::seems_stable_worse;
-use crate::availability::Requests;
 use crate::checks;
 use crate::detect::attribution::Conclusion;
 use crate::diagnose::may_be_the_fix;
@@ -9,6 +8,7 @@ use crate::duration::{Millis, Moment};
 use crate::finding::{Check, Finding, Level, Measure, Scope};
 use crate::health::is_far_above;
 use crate::observe::{Observations, outage};
+use crate::requests::Requests;
 use crate::tick::{Side, Sides};
 use crate::view::ReleaseView;
 use crate::wilson;

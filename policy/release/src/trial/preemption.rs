@@ -3,11 +3,11 @@
 
 use super::Trials;
 use super::step_back::is_stable_worse;
-use crate::availability::Requests;
 use crate::detect::attribution::{Conclusion, MIN_DIFFERENCE};
 use crate::diagnose::Diagnosis;
 use crate::duration::{Millis, Moment};
 use crate::observe::{Observations, outage};
+use crate::requests::Requests;
 use crate::tick::Sides;
 use crate::view::ReleaseView;
 

@@ -8,11 +8,11 @@
 
 use ombre_plan::share::Share;
 
-use crate::availability::Requests;
 use crate::detect::attribution::{Conclusion, MIN_RESPONSES, STRONG_EVIDENCE};
 use crate::duration::{Millis, Moment};
 use crate::finding::{Count, Finding, Scope};
 use crate::observe::{Observations, outage};
+use crate::requests::Requests;
 use crate::table::Table;
 use crate::tick::Sides;
 use crate::wilson::contrast;

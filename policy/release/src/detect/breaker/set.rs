@@ -6,13 +6,12 @@ use std::collections::BTreeMap;
 use ombre_plan::document::Revision;
 use serde::Serialize;
 
-use super::{Breaker, Circuit};
+use super::{Breaker, Circuit, WINDOW};
 use crate::duration::{Millis, Moment};
+use crate::history::{Bucket, History};
 use crate::jitter::Jitter;
-use crate::samples::{Sample, Sum, Window};
+use crate::samples::Sample;
 
-/// The window of a breaker.
-const SPAN: Millis = Millis::from_secs(10);
 /// After this time without a request, a cluster's failures say nothing about it: it may have been repaired.
 const EXPIRY: Millis = Millis::from_secs(60);
 
@@ -54,11 +53,11 @@ pub struct BreakerSet {
     clusters: BTreeMap<String, (Revision, Option<Watched>)>,
 }
 
-/// A breaker and its window.
-#[derive(Debug, Clone)]
-pub(crate) struct Watched {
+/// A cluster's breaker and its requests.
+#[derive(Debug, Clone, Default)]
+struct Watched {
     breaker: Breaker,
-    window: Window,
+    history: History,
     /// The time since the last request.
     idle: Millis,
 }
@@ -158,45 +157,17 @@ impl BreakerSet {
     }
 }
 
-impl Default for Watched {
-    fn default() -> Self {
-        Self {
-            breaker: Breaker::default(),
-            window: Window::new(Millis::from_secs(1), SPAN),
-            idle: Millis::ZERO,
-        }
-    }
-}
-
 impl Watched {
-    /// The circuit of a cluster, as far as the requests that this breaker gets confirm it.
-    pub(crate) const fn confirms(&self, cluster: Circuit) -> Circuit {
-        match (self.breaker.circuit(), cluster) {
-            (Circuit::Closed, _) | (_, Circuit::Closed) => Circuit::Closed,
-            (Circuit::Open, Circuit::Open) => Circuit::Open,
-            _ => Circuit::HalfOpen,
-        }
-    }
-
-    pub(crate) fn tick(&mut self, sample: &Sample, interval: Millis, now: Moment, jitter: Jitter) {
-        let was_closed = self.breaker.circuit() == Circuit::Closed;
-        self.breaker.tick(now, jitter);
+    fn tick(&mut self, sample: &Sample, interval: Millis, now: Moment, jitter: Jitter) {
+        let bucket = Bucket::new(now, interval, sample.clone());
         if !matches!(sample, Sample::Unknown(_)) {
-            let sum = Sum::of(sample, interval);
-            self.breaker.probe(&sum, now, jitter);
-            self.idle = match sum.requests {
+            self.idle = match bucket.sum().requests {
                 0 => self.idle.saturating_add(interval),
                 _ => Millis::ZERO,
             };
         }
-        if !was_closed && self.breaker.circuit() == Circuit::Closed {
-            // The failures that opened it are over, and must not open it again.
-            self.window.clear();
-        } else {
-            self.window.push(now, sample.clone());
-        }
-        self.breaker
-            .observe(&self.window.sum(now, SPAN), now, jitter);
+        self.history.push(bucket, WINDOW);
+        self.breaker.follow(&self.history, now, jitter);
     }
 }
 

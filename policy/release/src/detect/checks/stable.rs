@@ -3,8 +3,8 @@
 
 use super::affected::FEWEST_USERS;
 use super::{Part, Situation, parts};
-use crate::availability::Requests;
 use crate::finding::{Count, Level, Measure, Scope};
+use crate::requests::Requests;
 use crate::samples::Sum;
 use crate::settings::Terms;
 use crate::table::{Answer, Harm, Table};

@@ -9,7 +9,8 @@ use super::Judge;
 use crate::checks::{APART, Budget};
 use crate::duration::{Millis, Moment};
 use crate::finding::{Check, Count, Finding, Level, Measure, Reference};
-use crate::samples::{Histogram, Sum, Window};
+use crate::history::History;
+use crate::samples::{Histogram, Sum};
 use crate::schema::Percent;
 use crate::table::Profile;
 use crate::triggers::drift::{self, NOTICEABLE};
@@ -44,8 +45,8 @@ impl Judge {
         profile: Option<&Profile>,
     ) -> Option<Baseline> {
         let span = self.of_step(at, self.settings.evidence.longest);
-        let candidate = self.candidate.sum(at, span);
-        let stable = self.stable.sum(at, span);
+        let candidate = self.candidate.last(at, span).sum();
+        let stable = self.stable.last(at, span).sum();
         let requests = candidate.requests.saturating_add(stable.requests);
         (candidate.requests > 0 && requests >= self.settings.guards.min_requests).then(|| {
             Baseline {
@@ -53,7 +54,7 @@ impl Judge {
                 at,
                 candidate,
                 stable,
-                latency: self.candidate.latency(at, span),
+                latency: self.candidate.last(at, span).latency(),
                 profile: profile.cloned(),
             }
         })
@@ -74,7 +75,7 @@ impl Judge {
         let (span, candidate) = self
             .candidate
             .grown(at, short, longest, evidence.enough / 3);
-        let stable = self.stable.sum(at, span);
+        let stable = self.stable.last(at, span).sum();
         let measures = [
             (Measure::Failed, limits.errors),
             (Measure::Refused, 2.5 * NOTICEABLE),
@@ -100,7 +101,7 @@ impl Judge {
                 .then(|| Finding::new(Check::Baseline, level, measure).counting(own, before))
         });
         let slower = || {
-            let latency = self.candidate.latency(at, span);
+            let latency = self.candidate.last(at, span).latency();
             let slower = drift::slower(limits.latency, &latency, &baseline.latency)?;
             let count = |ratio: f64, all: u64| ((ratio * all as f64).round() as u64, all);
             Some(
@@ -131,7 +132,7 @@ impl Judge {
         let (evidence, limits) = (&self.settings.evidence, &self.settings.limits);
         let [short, longest] = [evidence.short, evidence.longest].map(|it| self.of_step(at, it));
         let (span, stable) = self.stable.grown(at, short, longest, evidence.enough / 10);
-        let candidate = self.candidate.sum(at, span);
+        let candidate = self.candidate.last(at, span).sum();
         measures.find_map(|measure| {
             let margin = match measure {
                 Measure::Failed => limits.errors,
@@ -156,14 +157,14 @@ impl Judge {
     /// would make any test succeed.
     fn lasts(
         &self,
-        window: &Window,
+        history: &History,
         at: Moment,
         span: Millis,
         least: f64,
         of: impl Fn(&Sum) -> Count,
     ) -> bool {
-        let thirds =
-            [0, 1, 2, 3].map(|thirds| of(&window.sum(at, Millis::new(span.get() * thirds / 3))));
+        let thirds = [0, 1, 2, 3]
+            .map(|thirds| of(&history.last(at, Millis::new(span.get() * thirds / 3)).sum()));
         let mut pairs = thirds.iter().zip(thirds.iter().skip(1));
         span >= self.settings.evidence.short
             && pairs.all(|(newer, all)| {

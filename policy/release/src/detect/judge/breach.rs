@@ -19,7 +19,7 @@ impl Judge {
         let (at, evidence) = (judgement.at, &self.settings.evidence);
         let longer = [4, 2, 1].map(|part| Millis::new(evidence.longest.get() / part));
         let longer = longer.into_iter().filter(|span| *span > judgement.span);
-        let longer = longer.map(|span| (span, self.candidate.sum(at, span)));
+        let longer = longer.map(|span| (span, self.candidate.last(at, span).sum()));
         let spans = std::iter::once((judgement.span, judgement.candidate)).chain(longer);
         let spans: Vec<_> = spans.collect();
         let background = self.memory.background.limits(&self.settings);
@@ -28,7 +28,7 @@ impl Judge {
             slow,
             ..self.settings.limits
         };
-        let stable = self.stable.sum(at, evidence.longest);
+        let stable = self.stable.last(at, evidence.longest).sum();
         let stable = background.map_or(stable, |_| self.memory.background.in_place_of(stable));
         let without = |repeats: Repeats| {
             let spans = spans.iter().map(|(span, sum)| {
@@ -38,7 +38,7 @@ impl Judge {
             let windows = BreachWindows {
                 long: &judgement.candidate,
                 grown,
-                short: &self.candidate.sum(at, evidence.short),
+                short: &self.candidate.last(at, evidence.short).sum(),
                 spans: &spans.collect::<Vec<_>>(),
                 stable: &stable,
             };

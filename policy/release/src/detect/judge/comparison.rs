@@ -4,7 +4,8 @@ use super::Judge;
 use crate::duration::{Millis, Moment};
 use crate::evidence::Sides;
 use crate::finding::Count;
-use crate::samples::{Sum, Window};
+use crate::history::History;
+use crate::samples::Sum;
 use crate::triggers::relative;
 use crate::triggers::relative::{ComparedRatios, Comparison, VersionSums};
 use crate::wilson;
@@ -34,10 +35,10 @@ impl Judge {
         since: &Sides<Sum>,
     ) -> Comparison {
         let longest = self.settings.evidence.longest;
-        let sums = |window: &Window, since: &Sum, longest: Millis| {
+        let sums = |history: &History, since: &Sum, longest: Millis| {
             let mut sums = VersionSums {
-                same: window.sum(at, self.of_step(at, span)),
-                long: window.sum(at, longest),
+                same: history.last(at, self.of_step(at, span)).sum(),
+                long: history.last(at, longest).sum(),
             };
             sums.same.merge(since);
             sums.long.merge(since);
@@ -45,7 +46,7 @@ impl Judge {
         };
         let step = self.of_step(at, longest);
         let candidate = sums(&self.candidate, &since.candidate, step);
-        let in_step = self.stable.sum(at, step).requests;
+        let in_step = self.stable.last(at, step).sum().requests;
         let is_thin = in_step < self.settings.guards.min_requests;
         // A version without traffic in this step is probed, whatever it did before.
         let is_idle = in_step == 0 && step >= self.settings.evidence.short;
@@ -82,15 +83,21 @@ impl Judge {
     /// Whether the stable version is now mostly slow too. A warm-up drops only the candidate's latencies, so a longer span
     /// may hold the time before a shared slowdown for the stable version alone.
     fn stable_is_as_slow(&self, at: Moment) -> bool {
-        let [own, stable] = [&self.candidate, &self.stable]
-            .map(|window| Count::from(window.sum(at, self.settings.evidence.short).slow_counts()));
+        let [own, stable] = [&self.candidate, &self.stable].map(|history| {
+            Count::from(
+                history
+                    .last(at, self.settings.evidence.short)
+                    .sum()
+                    .slow_counts(),
+            )
+        });
         stable.hits >= NEWEST
             && stable.ratio() > (own.ratio() / self.settings.guards.relative.times).max(0.5)
     }
 
     /// Whether the stable version surely exceeds a limit in the window.
     pub(super) fn stable_has_fault(&self, at: Moment) -> bool {
-        let stable = self.stable.sum(at, self.settings.evidence.window);
+        let stable = self.stable.last(at, self.settings.evidence.window).sum();
         wilson::lower(stable.errors, stable.requests) > self.error_limit()
             || wilson::lower(stable.slow, stable.timed) > self.settings.limits.slow
     }
@@ -104,9 +111,9 @@ impl Judge {
     /// Compares both versions over all ticks of an outage but the last, plus what was counted since.
     pub(super) fn outage_since(&self, since: &Sides<Sum>) -> Option<Comparison> {
         let settings = self.settings.outage.as_ref()?;
-        let (newest, _) = self.candidate.newest()?;
+        let newest = self.candidate.newest()?.at;
         let ticks = u64::from(settings.ticks.saturating_sub(1));
         let span = self.settings.evidence.interval.saturating_mul(ticks);
-        Some(self.compare_with(*newest, span, ERRORS, since))
+        Some(self.compare_with(newest, span, ERRORS, since))
     }
 }

@@ -53,7 +53,7 @@ impl Judge {
     /// higher. Failures are reported at once and bring the good requests before them, so that their tick spans more time.
     fn undiluted(&self, tick: OutageCheck, at: Moment, present: f64) -> OutageCheck {
         let evidence = &self.settings.evidence;
-        let window = self.candidate.sum(at, evidence.window);
+        let window = self.candidate.last(at, evidence.window).sum();
         let ticks = window.observed.as_secs_f64() / evidence.interval.as_secs_f64();
         let usual = window.requests as f64 / ticks.max(1.0);
         let failed = (tick.errors as f64 / usual.max(present).max(1.0)).min(1.0);
@@ -88,8 +88,8 @@ impl Judge {
         };
         // A fault of both versions may have reached the stable one a moment later: a whole tick shows it.
         let mut newest = since.stable;
-        if let Some((_, last)) = self.stable.newest() {
-            newest.add(last, self.settings.evidence.interval);
+        if let Some(last) = self.stable.newest() {
+            newest.merge(&last.sum());
         }
         if wilson::ratio(newest.errors, newest.requests) >= Some(SUSPICIOUS) {
             return None;

@@ -63,11 +63,11 @@ impl Judge {
     /// Compares the latencies over the long window's `span`. `short` is that of the grown short window.
     pub(super) fn latency(&mut self, at: Moment, span: Millis, short: Millis) -> LatencyCheck {
         let (candidate, stable) = (
-            self.candidate.latency(at, span),
-            self.stable.latency(at, span),
+            self.candidate.last(at, span).latency(),
+            self.stable.last(at, span).latency(),
         );
         let limits = &self.settings.limits;
-        let is_idle = self.stable.sum(at, span).requests == 0;
+        let is_idle = self.stable.last(at, span).sum().requests == 0;
         let usual = if is_idle {
             &self.memory.last.latency
         } else {
@@ -75,9 +75,9 @@ impl Judge {
         };
         let over = drift::slower_over(limits, &candidate, usual).filter(|_| {
             // A fault that has just ended must move nothing.
-            let lately = self.stable.latency(at, short);
+            let lately = self.stable.last(at, short).latency();
             let usual = if lately.total() == 0 { usual } else { &lately };
-            drift::slower_over(limits, &self.candidate.latency(at, short), usual).is_some()
+            drift::slower_over(limits, &self.candidate.last(at, short).latency(), usual).is_some()
         });
         let check = LatencyCheck {
             candidate: Percentiles::of(&candidate),
@@ -93,8 +93,8 @@ impl Judge {
 
     /// Whether the candidate's fastest responses take no longer than the stable version's. A queue delays only some.
     pub(crate) fn is_as_fast_without_queue(&self, at: Moment) -> bool {
-        let [candidate, stable] = [&self.candidate, &self.stable].map(|window| {
-            let latencies = window.latency(at, self.settings.evidence.longest);
+        let [candidate, stable] = [&self.candidate, &self.stable].map(|history| {
+            let latencies = history.last(at, self.settings.evidence.longest).latency();
             latencies.quantile(UNQUEUED)
         });
         let (factor, margin_ms) = AS_FAST;
@@ -104,7 +104,7 @@ impl Judge {
 
     /// The stable version over all evidence there is, or while it last had traffic.
     pub(super) fn stable_usually(&self, at: Moment) -> Sum {
-        let long = self.stable.sum(at, self.settings.evidence.longest);
+        let long = self.stable.last(at, self.settings.evidence.longest).sum();
         let is_thin = long.requests < self.settings.guards.min_requests;
         self.memory.last.sum.filter(|_| is_thin).unwrap_or(long)
     }

@@ -74,12 +74,12 @@ impl Judge {
             evidence.short,
             evidence.judge,
         ];
-        let [long, window, short, new] = spans.map(|span| self.stable.sum(at, span));
+        let [long, window, short, new] = spans.map(|span| self.stable.last(at, span).sum());
         // One that was out will be repaired, and then it is no longer like this.
         let is_out = long.errors.saturating_mul(10) > long.requests;
         if long.requests == 0 {
             self.memory
-                .forget_probe(&self.candidate.sum(at, evidence.longest));
+                .forget_probe(&self.candidate.last(at, evidence.longest).sum());
         } else if short.requests > 0
             && !is_out
             && long.requests >= self.settings.guards.min_requests

@@ -62,8 +62,8 @@ impl Judge {
     }
 
     pub(crate) fn is_slower_since_move(&self, at: Moment) -> bool {
-        let [candidate, stable] =
-            [&self.candidate, &self.stable].map(|window| window.latency(at, at.since(self.moved)));
+        let [candidate, stable] = [&self.candidate, &self.stable]
+            .map(|history| history.last(at, at.since(self.moved)).latency());
         drift::slower(self.settings.limits.latency, &candidate, &stable).is_some()
     }
 
@@ -79,15 +79,15 @@ impl Judge {
         let evidence = &self.settings.evidence;
         let [base, longest] = [evidence.judge, evidence.longest].map(|span| self.of_step(at, span));
         let (span, _) = self.stable.grown(at, base, longest, requests);
-        let [candidate, stable] = [&self.candidate, &self.stable].map(|window| match latency {
+        let [candidate, stable] = [&self.candidate, &self.stable].map(|history| match latency {
             Some(latency) if latency != self.settings.limits.latency => {
-                let all = window.latency(at, span);
+                let all = history.last(at, span).latency();
                 Count::from((
                     all.at_or_above(latency.get().saturating_mul(1000)),
                     all.total(),
                 ))
             }
-            _ => measure.count_with_hangs(&window.sum(at, span)),
+            _ => measure.count_with_hangs(&history.last(at, span).sum()),
         });
         Sides { candidate, stable }
     }
@@ -103,8 +103,8 @@ impl Judge {
 
     fn both(&self, at: Moment, span: Millis) -> Sides<Sum> {
         Sides {
-            candidate: self.candidate.sum(at, span),
-            stable: self.stable.sum(at, span),
+            candidate: self.candidate.last(at, span).sum(),
+            stable: self.stable.last(at, span).sum(),
         }
     }
 
@@ -115,11 +115,11 @@ impl Judge {
         let span = watched.map_or(evidence.short, |since| at.since(since).min(evidence.window));
         let newest = evidence.interval.saturating_mul(NEWEST).min(span);
         Recent {
-            candidate: self.candidate.sum(at, span),
-            stable: self.stable.sum(at, span),
-            newest_candidate: self.candidate.sum(at, newest),
-            newest_stable: self.stable.sum(at, newest),
-            stable_lately: self.stable.sum(at, evidence.short.min(span)),
+            candidate: self.candidate.last(at, span).sum(),
+            stable: self.stable.last(at, span).sum(),
+            newest_candidate: self.candidate.last(at, newest).sum(),
+            newest_stable: self.stable.last(at, newest).sum(),
+            stable_lately: self.stable.last(at, evidence.short.min(span)).sum(),
             stable_before: self.memory.last.sum,
             step: self.trial.step(),
         }

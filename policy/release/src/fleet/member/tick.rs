@@ -201,7 +201,7 @@ impl Member {
     /// The requests of the old stable pods say nothing about those that replace them.
     pub(in crate::fleet) fn observe_pods(&mut self, pods: Option<PodState>, now: Moment) {
         if pods == Some(PodState::Replaced) && !self.stages.trials.is_stable_replaced() {
-            self.stages.observed.availability.forget(Side::Stable);
+            self.stages.observed.availability.begin_anew(Side::Stable);
         }
         self.stages.trials.observe_pods(pods, now);
         // A pod holds its connections until it has ended.

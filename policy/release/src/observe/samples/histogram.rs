@@ -24,6 +24,8 @@ pub struct Histogram {
 }
 
 impl Histogram {
+    pub(crate) const EMPTY: Self = Self { bins: Vec::new() };
+
     /// Adds all of `other`.
     pub fn merge(&mut self, other: &Self) {
         let mut new = Vec::new();

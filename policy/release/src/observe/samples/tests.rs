@@ -6,7 +6,6 @@ use wasm_bindgen_test::wasm_bindgen_test as test;
 use ombre_plan::share::Share;
 
 use super::*;
-use crate::duration::{Millis, Moment};
 
 fn counts(requests: u64, errors: u64) -> Counts {
     Counts {
@@ -15,10 +14,6 @@ fn counts(requests: u64, errors: u64) -> Counts {
         timed: requests,
         ..Counts::default()
     }
-}
-
-fn at(secs: u64) -> Moment {
-    Moment::from_unix_millis(secs * 1000)
 }
 
 #[test]
@@ -138,32 +133,6 @@ fn traffic_of_missing_envoys_is_absent() {
         panic!("eighty percent are enough");
     };
     assert_eq!((merged.requests, merged.absent), (80, 20));
-}
-
-#[test]
-fn windows_grow_until_they_hold_enough() {
-    let mut window = Window::new(Millis::from_secs(1), Millis::from_secs(300));
-    for second in 1..=300 {
-        window.push(at(second), Sample::Counted(counts(2, 0)));
-    }
-    let secs = Millis::from_secs;
-    let grown = |enough| window.grown(at(300), secs(30), secs(300), enough);
-    assert_eq!(grown(10).1.requests, 60);
-    assert_eq!(grown(300).0, secs(150));
-    assert_eq!(grown(300).1.requests, 300);
-    assert_eq!(grown(10_000), (secs(300), window.sum(at(300), secs(300))));
-}
-
-#[test]
-fn unknown_ticks_add_neither_counts_nor_time() {
-    let mut window = Window::new(Millis::from_secs(1), Millis::from_secs(300));
-    window.push(at(1), Sample::Idle);
-    window.push(at(2), Sample::Unknown(Gap::Stale));
-    assert_eq!(
-        window.sum(at(2), Millis::from_secs(30)).observed,
-        Millis::from_secs(1)
-    );
-    assert!(!window.push(at(2), Sample::Idle), "a duplicate");
 }
 
 #[test]

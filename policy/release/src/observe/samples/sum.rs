@@ -1,21 +1,11 @@
-//! The last ticks of one version, and sums over the newest of them.
-
-use std::collections::VecDeque;
+//! The counts of several ticks together.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Counts, Histogram, Sample, Statuses};
-use crate::duration::{Millis, Moment};
+use super::{Counts, Sample, Statuses};
+use crate::duration::Millis;
 use crate::ppm::Ppm;
-
-/// The newest ticks of one version. It is empty after a restart.
-#[derive(Debug, Clone)]
-pub struct Window {
-    interval: Millis,
-    keep: Millis,
-    ticks: VecDeque<(Moment, Sample)>,
-}
 
 /// Counts summed over a span, without the histogram.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -37,102 +27,6 @@ pub struct Sum {
     pub absent: u64,
     /// The observed time: the number of known ticks times the interval.
     pub observed: Millis,
-}
-
-impl Window {
-    /// An empty window for ticks `interval` apart that keeps the last `keep`.
-    #[must_use]
-    pub const fn new(interval: Millis, keep: Millis) -> Self {
-        Self {
-            interval,
-            keep,
-            ticks: VecDeque::new(),
-        }
-    }
-
-    /// Adds the tick that ended at `at` and returns whether it was added. A tick that is not later than
-    /// the last one is a duplicate, or the clock was set back: it is dropped.
-    pub fn push(&mut self, at: Moment, sample: Sample) -> bool {
-        if self.ticks.back().is_some_and(|(last, _)| at <= *last) {
-            return false;
-        }
-        self.ticks.push_back((at, sample));
-        let oldest = at.before(self.keep);
-        let is_old = |(ended, _): &mut (Moment, Sample)| *ended <= oldest;
-        while self.ticks.pop_front_if(is_old).is_some() {}
-        true
-    }
-
-    /// Removes some requests of the tick that ended at `at`. Returns its sum before and after.
-    pub(crate) fn retract(&mut self, at: Moment, part: &Counts) -> Option<(Sum, Sum)> {
-        let (_, sample) = self.ticks.iter_mut().rfind(|(ended, _)| *ended == at)?;
-        let before = Sum::of(sample, self.interval);
-        if let Sample::Counted(counts) = sample {
-            counts.subtract(part);
-        }
-        Some((before, Sum::of(sample, self.interval)))
-    }
-
-    /// Forgets everything.
-    pub fn clear(&mut self) {
-        self.ticks.clear();
-    }
-
-    /// The newest tick.
-    #[must_use]
-    pub fn newest(&self) -> Option<&(Moment, Sample)> {
-        self.ticks.back()
-    }
-
-    /// The sum of the ticks that ended within `span` before `now`.
-    #[must_use]
-    pub fn sum(&self, now: Moment, span: Millis) -> Sum {
-        let mut sum = Sum::default();
-        for (_, sample) in self.within(now, span) {
-            sum.add(sample, self.interval);
-        }
-        sum
-    }
-
-    /// The shortest span from `base` to `longest` that holds `enough` requests, and its sum. With fewer
-    /// requests it is `longest`.
-    #[must_use]
-    pub fn grown(&self, now: Moment, base: Millis, longest: Millis, enough: u64) -> (Millis, Sum) {
-        let mut sum = Sum::default();
-        for (at, sample) in self.within(now, longest) {
-            let age = now.since(*at);
-            if age >= base && sum.requests >= enough {
-                return (age.max(base), sum);
-            }
-            sum.add(sample, self.interval);
-        }
-        let span = if sum.requests >= enough {
-            base
-        } else {
-            longest
-        };
-        (span, sum)
-    }
-
-    /// The latencies of the ticks that ended within `span` before `now`.
-    #[must_use]
-    pub fn latency(&self, now: Moment, span: Millis) -> Histogram {
-        let mut merged = Histogram::default();
-        for (_, sample) in self.within(now, span) {
-            if let Sample::Counted(counts) = sample {
-                merged.merge(&counts.latency);
-            }
-        }
-        merged
-    }
-
-    /// The ticks that ended less than `span` before `now`, newest first.
-    fn within(&self, now: Moment, span: Millis) -> impl Iterator<Item = &(Moment, Sample)> {
-        self.ticks
-            .iter()
-            .rev()
-            .take_while(move |(at, _)| now.since(*at) < span)
-    }
 }
 
 impl Sum {
