@@ -27,6 +27,7 @@ pub mod schema;
 pub mod settings;
 mod spec;
 mod tick;
+mod timing;
 mod trial;
 mod unbounded;
 mod view;

@@ -29,11 +29,12 @@ use crate::finding::Count;
 use crate::machine::{Release, StepBackFor, TrialMove, TrialOrder};
 use crate::observe::{Observations, PodState, outage};
 use crate::samples::Row;
+use crate::timing::HANG;
 use crate::view::ReleaseView;
 use faults::Faults;
 use retest::Retest;
 pub(crate) use step_back::Purpose;
-use step_back::{HANG_TIMEOUT, StepBack};
+use step_back::StepBack;
 
 /// The trials of one release.
 #[derive(Debug, Clone, Default)]
@@ -296,7 +297,7 @@ fn is_unanswered(view: ReleaseView<'_>, observed: &Observations) -> bool {
         test.share == Share::FULL
             && test.lowered_to.is_some()
             && lost.hits == lost.trials
-            && now.since(test.since) < HANG_TIMEOUT
+            && now.since(test.since) < HANG
             && view.has_deadline()
             && !outage::is_candidate_out(observed, now)
     })

@@ -25,8 +25,9 @@ use super::recovery::{self, Pace};
 use super::stable_users::Baseline;
 use super::stage::Stage;
 use super::throttle::{State, Throttle, rest_of};
-use super::tries::{HANG_TIMEOUT, MIN_ANSWERS, Progress, Reach, Try};
+use super::tries::{MIN_ANSWERS, Progress, Reach, Try};
 use crate::duration::{Millis, Moment};
+use crate::timing::HANG;
 
 /// After this time without a move, the stable version's failures are its own, and no longer a blip or a draining queue.
 const CATCH_UP: Millis = Millis::from_secs(45);
@@ -232,8 +233,7 @@ impl Episode {
 
     fn may_rise(&self, pair: Pair<'_>, now: Moment) -> bool {
         let (moved, held) = (pair.moved.since(self.since), now.since(self.since));
-        let may_hang =
-            moved.arrived() > 0 && moved.ended() == 0 && held < HANG_TIMEOUT.saturating_mul(2);
+        let may_hang = moved.arrived() > 0 && moved.ended() == 0 && held < HANG;
         let room = self.baseline.room(self.throttle, pair, now);
         let is_strained =
             held < MAX_STRAIN && self.baseline.is_strained(pair, room, self.moved_at, now);

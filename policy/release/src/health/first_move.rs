@@ -9,9 +9,10 @@ use super::fault::Cause;
 use super::moves::Pair;
 use super::stable_users::Baseline;
 use super::stage::Stage;
-use super::tries::{HANG_TIMEOUT, MIN_ANSWERS, ROUND_TRIP};
+use super::tries::MIN_ANSWERS;
 use super::window::Span;
 use crate::duration::{Millis, Moment};
+use crate::timing::{HANG, ROUND_TRIP};
 
 /// The shares of the clients that stay while the first ones are moved.
 const STAYING: [Share; 2] = [Share::whole_percent(80), Share::whole_percent(50)];
@@ -57,7 +58,7 @@ pub(super) fn next_stage(
         return Some(Stage::Degraded);
     }
     // Requests that hang there show only at their timeout.
-    let is_pending = moved.arrived() > ended && waited < HANG_TIMEOUT.saturating_mul(2);
+    let is_pending = moved.arrived() > ended && waited < HANG;
     if waited < ROUND_TRIP || is_pending || ended > 0 && waited < WATCHED {
         return None;
     }

@@ -14,13 +14,12 @@ use crate::duration::{Millis, Moment};
 use crate::finding::Count;
 use crate::samples::{Sample, Sum};
 use crate::settings::{RatioLimits, Settings};
+use crate::timing::RESTART;
 use crate::wilson;
 
 /// A version without a request for this long is unknown.
 const RECENT: Millis = Millis::from_secs(60);
 const KEPT: Millis = Millis::from_secs(330);
-/// A failure that is over within this time was a restart.
-pub(super) const RESTART: Millis = Millis::from_secs(10);
 /// A request of this length that begins in a version's first half minute shows that it serves long polls.
 const LONG_POLL: Millis = Millis::from_secs(5);
 const FIRST_REQUESTS: Millis = Millis::from_secs(30);

@@ -6,12 +6,13 @@ use serde::{Deserialize, Serialize};
 use super::background::Background;
 use super::episode::Episode;
 use super::fault::Fault;
-use super::monitor::{Monitor, RESTART};
+use super::monitor::Monitor;
 use super::moves::{Pair, Setback};
 use super::stage::Stage;
 use crate::duration::{Millis, Moment};
 use crate::finding::Count;
 use crate::settings::Settings;
+use crate::timing::RESTART;
 
 /// The newest periods are kept.
 const PERIODS: usize = 8;

@@ -9,8 +9,8 @@ use super::monitor::Monitor;
 use super::moves::Pair;
 use super::record::{MemberCandidate, Notice, VersionRecord};
 use super::spec::HealthSpec;
-use super::tries::ROUND_TRIP;
 use crate::duration::{Millis, Moment};
+use crate::timing::ROUND_TRIP;
 
 /// A slot has users if it had a request in this time.
 const USERS_WINDOW: Millis = Millis::from_secs(10);

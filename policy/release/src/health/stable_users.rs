@@ -15,6 +15,7 @@ use super::window::{Span, evidence};
 use crate::detect::queue;
 use crate::duration::{Millis, Moment};
 use crate::finding::Count;
+use crate::timing::ROUND_TRIP;
 use crate::wilson;
 
 /// The evidence of harm, in nats. It is low, because a mistake costs the moved users only a few seconds.
@@ -33,8 +34,7 @@ const SATURATED_SLOW: f64 = 0.05;
 /// With less evidence than this, the harm is over.
 const CALM_EVIDENCE: f64 = 1.0;
 /// A severe harm shows in the shortest of these windows, and a mild one only in the longest.
-const WINDOWS: [Millis; 4] = [NEWEST, RECENT, BASELINE_WINDOW, Millis::from_secs(300)];
-const NEWEST: Millis = Millis::new(1800);
+const WINDOWS: [Millis; 4] = [ROUND_TRIP, RECENT, BASELINE_WINDOW, Millis::from_secs(300)];
 const RECENT: Millis = Millis::from_secs(10);
 const BASELINE_WINDOW: Millis = Millis::from_secs(60);
 /// A version that is nearly full sheds a burst at least this often.
@@ -228,10 +228,10 @@ impl Baseline {
         let own = pair
             .stable
             .users
-            .since(now.before(NEWEST))
+            .since(now.before(ROUND_TRIP))
             .counts()
             .losses();
-        let moved = pair.moved.since(now.before(NEWEST)).counts().losses();
+        let moved = pair.moved.since(now.before(ROUND_TRIP)).counts().losses();
         (moved.hits > 0 && evidence(own, losses.ratio) >= CALM_EVIDENCE).then_some(own)
     }
 
@@ -244,7 +244,7 @@ impl Baseline {
         let newest = since.newest(|sum, oldest| {
             sum.requests >= MIN_REQUESTS && now.since(oldest.at) >= Millis::new(500)
         });
-        if waited < NEWEST || newest.counts().requests < MIN_REQUESTS && waited < RECENT {
+        if waited < ROUND_TRIP || newest.counts().requests < MIN_REQUESTS && waited < RECENT {
             return None;
         }
         let [loses, is_slow] = self
@@ -266,11 +266,15 @@ impl Baseline {
             return None;
         }
         // A quiet version has too few requests for a burst to show its queue before the failover.
-        let unmoved = pair.stable.users.since(stopped_at.after(NEWEST)).counts();
+        let unmoved = pair
+            .stable
+            .users
+            .since(stopped_at.after(ROUND_TRIP))
+            .counts();
         let is_queueing = throttle.is_full() && unmoved.slowness().ratio() > SATURATED_SLOW;
         Some(Self {
             has_queued: self.has_queued || is_queueing,
-            ..self.with_counts(since.since(stopped_at.after(NEWEST)))
+            ..self.with_counts(since.since(stopped_at.after(ROUND_TRIP)))
         })
     }
 
@@ -343,7 +347,7 @@ fn growing_queue(pair: Pair<'_>, now: Moment) -> Option<Count> {
         own
     }));
     let growth = queue::growth(ticks.iter(), 1, MIN_REQUESTS)?;
-    let newest = now.before(NEWEST);
+    let newest = now.before(ROUND_TRIP);
     let delayed = delayed(pair.stable.users.since(newest), pair.stable, pair)
         + delayed(pair.moved.since(newest), pair.own, pair);
     let is_harmful = growth.latency + LOOKAHEAD * growth.rise >= pair.limits.latency.get() as f64;

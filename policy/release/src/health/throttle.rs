@@ -11,9 +11,8 @@ use serde::{Deserialize, Serialize};
 use super::ceiling::{Ceiling, Load, Relief};
 use super::moves::Setback;
 use crate::duration::{Millis, Moment};
+use crate::timing::MOVE_SHOWN;
 
-/// Long enough for a share to reach the Envoys, and for two ticks of its requests to be reported.
-const QUICK_HOLD: Millis = Millis::new(2800);
 /// A slight overload takes longer to show.
 const SLOW_HOLD: Millis = Millis::from_secs(5);
 const SLOW_STEP: f64 = 1.15;
@@ -115,7 +114,7 @@ impl Throttle {
         let slowly = scaled(share, SLOW_STEP);
         let (next, hold) = match ceiling {
             None if load.is_busy => (scaled(share, 2.0), SLOW_HOLD),
-            None => (scaled(share, 2.0), QUICK_HOLD),
+            None => (scaled(share, 2.0), MOVE_SHOWN),
             Some(_) if load.has_candidate => return Some(self),
             Some(it) if share >= it.share && it.is_doubted => (slowly, SLOW_HOLD),
             Some(it) if share >= it.share => (slowly, SLOW_HOLD.saturating_mul(2)),

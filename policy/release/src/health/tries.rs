@@ -8,6 +8,7 @@ use super::fault::{Cause, Fault};
 use super::moves::Pair;
 use super::window::evidence;
 use crate::duration::{Millis, Moment};
+use crate::timing::{HANG, ROUND_TRIP};
 
 /// The shares of the clients that may send its requests. It widens while none arrives.
 const CLIENTS: [Share; 4] = [
@@ -16,14 +17,10 @@ const CLIENTS: [Share; 4] = [
     Share::whole_percent(50),
     Share::FULL,
 ];
-/// A change has reached the filters, and their reports have come back, within this time. It is below two ticks.
-pub(super) const ROUND_TRIP: Millis = Millis::new(1800);
 /// Successful responses required before traffic returns.
 pub(super) const MIN_ANSWERS: u64 = 3;
 /// A request hangs if it takes this much longer than the version's requests usually do.
-pub(super) const HANG_TIMEOUT: Millis = Millis::from_secs(10);
-/// Filters report an open request after this time.
-const REPORT_TIMEOUT: Millis = Millis::from_secs(20);
+const HANG_TIMEOUT: Millis = Millis::from_secs(10);
 /// The evidence that fails a try, in nats. A mistake costs only another wait.
 const MIN_EVIDENCE: f64 = 1.5;
 
@@ -108,7 +105,7 @@ impl Try {
         } else if span.since(self.changed).arrived() > 0 && span.arrived() > span.ended() + testers
         {
             let longest = if has_open_polls {
-                REPORT_TIMEOUT
+                HANG
             } else {
                 usual.longest_latency()
             };

@@ -11,9 +11,9 @@ use crate::finding::Count;
 use crate::samples::{Row, Sample};
 use crate::settings::Settings;
 use crate::tick::{Side, Sides};
+use crate::timing::{EXPIRY, HANG};
 use crate::wilson;
 
-const KEPT: Millis = Millis::from_secs(60);
 /// A run ends when its version has had no request for this long.
 const FRESH: Millis = Millis::from_secs(15);
 /// It also ends when this many of the newest requests contradict it.
@@ -25,8 +25,6 @@ const SERVING: f64 = 0.3;
 const OUT: f64 = 0.5;
 /// A response is as good as none at this multiple of the latency limit.
 const CRAWLING: u64 = 4;
-/// Filters report an open request within this time.
-const REPORTED: Millis = Millis::from_secs(25);
 
 /// The recent requests of both versions.
 #[derive(Debug, Clone, Default)]
@@ -62,7 +60,7 @@ impl Availability {
         let too_late = settings.limits.latency.saturating_mul(CRAWLING);
         for side in Side::BOTH {
             let bucket = Bucket::new(now, settings.evidence.interval, samples[side].clone());
-            self.history[side].push(bucket.with_unanswered(rows[side], too_late), KEPT);
+            self.history[side].push(bucket.with_unanswered(rows[side], too_late), EXPIRY);
         }
         self.is_prompt = self.is_prompt
             || Side::BOTH
@@ -74,11 +72,11 @@ impl Availability {
     fn answers_promptly(&self, side: Side, now: Moment) -> bool {
         let after = |side: Side, moment| Requests::within(self.span(side).after(moment));
         let (own, other) = (
-            after(side, now.before(REPORTED)),
+            after(side, now.before(HANG)),
             after(side.other(), now.before(Millis::from_secs(10))),
         );
         let mut buckets = self.span(side).buckets();
-        let has_lasted = buckets.any(|it| Requests::of(it).all > 0 && now.since(it.at) >= REPORTED);
+        let has_lasted = buckets.any(|it| Requests::of(it).all > 0 && now.since(it.at) >= HANG);
         let is_alone = other.unanswered() >= LEAST_LOST && other.missed().hits == other.all;
         let answered = own.all - own.missed().hits;
         answered >= LEAST_LOST && own.unanswered() <= answered / 10 && (has_lasted || is_alone)

@@ -8,20 +8,17 @@ use crate::duration::{Millis, Moment};
 use crate::finding::{Check, Count, Finding, Level, Measure};
 use crate::machine::Retry;
 use crate::tick::Side;
+use crate::timing::{RESTART, ROUND_TRIP};
 use crate::triggers::relative::Comparison;
 use crate::view::ReleaseView;
 use crate::wilson;
 
-/// A shorter outage may be a restart. The triggers and the checks act sooner where they are certain.
-const MIN_OUTAGE: Millis = Millis::from_secs(10);
 /// The evidence, in nats, for moving users to the candidate. It is low, because such a step can be reverted.
 const STEP_EVIDENCE: f64 = 6.0;
 /// The evidence for a rollback. It is higher, because that ends the job.
 const ROLLBACK_EVIDENCE: f64 = 10.0;
 /// Keeps users from alternating between two failing versions after a rollback was reverted.
 const ROLLBACK_RETRY_DELAY: Millis = Millis::from_secs(30);
-/// Long enough for a new share to reach the Envoys, and for their first reports to arrive.
-const MIN_FIX_STEP: Millis = Millis::from_secs(2);
 /// Short, so that a recovery counts within a few ticks.
 const HEALTH_WINDOW: Millis = Millis::from_secs(5);
 
@@ -56,7 +53,7 @@ pub(crate) fn is_fix_serving(view: ReleaseView<'_>, observed: &Observations, now
         && view.share() < Share::FULL
         && is_majority(before.error_counts().into())
         && is_stable_out(observed, now)
-        && (MIN_FIX_STEP..view.spec.settings.evidence.judge).contains(&in_step)
+        && (ROUND_TRIP..view.spec.settings.evidence.judge).contains(&in_step)
         && own.requests > 0
         && own.errors == 0
 }
@@ -110,7 +107,7 @@ pub(crate) fn suspends_pins(
         return Some(true);
     }
     let serving = observed.availability.serving(Side::Stable, now)?;
-    (serving.duration() >= MIN_OUTAGE && is_stable_healthy(observed, now)).then_some(false)
+    (serving.duration() >= RESTART && is_stable_healthy(observed, now)).then_some(false)
 }
 
 /// An outage that is as severe and as long as the policy's trigger requires, and longer than a restart.
@@ -127,7 +124,7 @@ pub(crate) fn lasting(
         .evidence
         .interval
         .saturating_mul(trigger.ticks.into())
-        .max(MIN_OUTAGE);
+        .max(RESTART);
     // A slow candidate may only be cold, which `sustained` allows for.
     let may_be_cold = side == Side::Candidate && outage.requests.are_late();
     let is_severe = outage.requests.lost().ratio() >= trigger.errors;
@@ -149,7 +146,7 @@ pub(crate) fn stranded_on_stable(
         .filter(|it| is_majority(it.requests.lost()) || view.release.record.stable_alerted)?;
     let availability = &observed.availability;
     let harmed = availability
-        .after(outage.first.max(now.before(MIN_OUTAGE)))
+        .after(outage.first.max(now.before(RESTART)))
         .candidate
         .harmed();
     // One that a trial has lowered has failed its requests too, or is suspected of the outage.

@@ -9,6 +9,7 @@ use crate::duration::{Millis, Moment};
 use crate::observe::{Observations, outage};
 use crate::requests::Requests;
 use crate::tick::Sides;
+use crate::timing::{HANG, MOVE_SHOWN, ROUND_TRIP};
 use crate::view::ReleaseView;
 
 /// A waiting job repeats its request more often than this, so an older one is that of a job that has ended.
@@ -17,10 +18,8 @@ const REQUEST_TIMEOUT: Millis = Millis::from_secs(10);
 const WINDOW: Millis = Millis::from_secs(20);
 /// A fault in a tenth of the requests almost always shows among this many.
 const MIN_REQUESTS: u64 = 40;
-/// A stable version that has been silent for two ticks may have begun to hang.
-const MAX_SILENCE: Millis = Millis::from_secs(2);
 /// After this time, any number of requests decides: hanging ones have been reported, and the trial is about to end.
-const DECISION_TIME: Millis = Millis::from_secs(25);
+const DECISION_TIME: Millis = HANG.saturating_add(MOVE_SHOWN);
 
 /// What a preemption would mean for the candidate's users, from the best to the worst.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -52,9 +51,10 @@ pub(crate) fn way_back(
     {
         return WayBack::Worse;
     }
+    // A stable version that has been silent for two ticks may have begun to hang.
     let is_responding = observed
         .availability
-        .after(now.before(MAX_SILENCE))
+        .after(now.before(ROUND_TRIP))
         .stable
         .all
         > 0;

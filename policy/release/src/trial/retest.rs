@@ -2,7 +2,7 @@
 
 use ombre_plan::share::Share;
 
-use super::step_back::{HANG_TIMEOUT, is_stable_worse, requests_around};
+use super::step_back::{is_stable_worse, requests_around};
 use crate::detect::attribution::{Conclusion, MoveCounts};
 use crate::duration::{Millis, Moment};
 use crate::finding::{Count, Measure, MeasureKind, Scope};
@@ -10,6 +10,7 @@ use crate::machine::Test;
 use crate::observe::{Observations, outage};
 use crate::samples::Row;
 use crate::tick::Sides;
+use crate::timing::HANG;
 use crate::triggers::relative::is_lower;
 use crate::view::ReleaseView;
 
@@ -71,7 +72,7 @@ impl Retest {
             let is_premature = |conclusion: &Conclusion| {
                 *conclusion == Conclusion::CandidateFault
                     && measure == MeasureKind::Unfinished
-                    && elapsed < HANG_TIMEOUT
+                    && elapsed < HANG
             };
             let conclusion = counts.conclude(&settings.guards);
             (conclusion.filter(|it| !is_premature(it)), self.diverted)

@@ -15,11 +15,11 @@ use crate::observe::{Observations, outage};
 use crate::requests::Requests;
 use crate::table::Table;
 use crate::tick::Sides;
+use crate::timing::{EXPIRY, HANG, MOVE_SHOWN};
 use crate::wilson::contrast;
 
-/// The availability of both versions is kept for about this long.
-const TIMEOUT: Millis = Millis::from_secs(60);
-/// Shorter for a question about all requests, because a job waits, and any request counts.
+/// A question about a fault lasts until its first requests expire. One about all requests is shorter, because a job
+/// waits, and any request counts.
 const OVERALL_TIMEOUT: Millis = Millis::from_secs(30);
 /// The first users bring about this many requests a second, so that a dead stable version loses only a few.
 const INITIAL_RATE: f64 = 2.0;
@@ -28,14 +28,10 @@ const INITIAL_USERS: f64 = 3.0;
 /// The first fraction is large enough to reach half of the users in six doublings, and leaves room for at least one.
 const MIN_INITIAL_FRACTION: f64 = 0.01;
 const MAX_INITIAL_FRACTION: f64 = 0.25;
-/// Long enough for a new share to reach the Envoys, and for their reports to arrive.
-const DOUBLING_INTERVAL: Millis = Millis::from_secs(3);
 /// Equal groups give the most sensitive comparison.
 const HALF: f64 = 0.5;
 /// A single caller may be in any bucket. The candidate keeps a share, because a release without one is not judged.
 const NEARLY_ALL: f64 = 0.999;
-/// Filters report a hanging request within this time. Until then, silence may mean that the moved users hang.
-pub(super) const HANG_TIMEOUT: Millis = Millis::from_secs(21);
 /// The evidence, in nats, that suffices beside a version without any fault. Chance reaches it about once in 250 trials.
 const MODERATE_EVIDENCE: f64 = 5.5;
 /// Two ratios count as the same fault from this proportion on, because a few moved users never match the others exactly.
@@ -135,8 +131,7 @@ impl StepBack {
 
     /// Whether reports have shown how the stable version does with half of the users.
     pub(super) fn has_tried_half(&self, now: Moment) -> bool {
-        self.fraction > HALF
-            || self.fraction == HALF && now.since(self.widened) >= DOUBLING_INTERVAL
+        self.fraction > HALF || self.fraction == HALF && now.since(self.widened) >= MOVE_SHOWN
     }
 
     /// What is left of the candidate's share.
@@ -182,11 +177,12 @@ impl StepBack {
         } else {
             HALF
         };
+        // Silence may mean that the moved users hang.
         let may_hang = lost.hits == lost.trials
             && !self.has_few_callers
-            && now.since(self.since) < HANG_TIMEOUT
+            && now.since(self.since) < HANG
             && !self.may_extend(observed);
-        if now.since(self.widened) >= DOUBLING_INTERVAL && self.fraction < limit && !may_hang {
+        if now.since(self.widened) >= MOVE_SHOWN && self.fraction < limit && !may_hang {
             self.fraction = (2.0 * self.fraction).min(limit);
             self.widened = now;
         }
@@ -257,7 +253,7 @@ impl StepBack {
         else {
             return Some((Conclusion::FaultEnded, all));
         };
-        let has_timed_out = elapsed >= TIMEOUT;
+        let has_timed_out = elapsed >= EXPIRY;
         let required = if all.hits == 0 {
             MODERATE_EVIDENCE
         } else {

@@ -11,9 +11,7 @@ use crate::duration::{Millis, Moment};
 use crate::history::{Bucket, History};
 use crate::jitter::Jitter;
 use crate::samples::Sample;
-
-/// After this time without a request, a cluster's failures say nothing about it: it may have been repaired.
-const EXPIRY: Millis = Millis::from_secs(60);
+use crate::timing::EXPIRY;
 
 /// What a policy or discovery did to a cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -6,11 +6,11 @@ use ombre_plan::share::Share;
 use super::{CATCH_UP, COMPARED, Episode, OVERDUE};
 use crate::duration::{Millis, Moment};
 use crate::health::fault::Cause;
-use crate::health::monitor::RESTART;
 use crate::health::moves::Setback;
 use crate::health::recovery::Pace;
 use crate::health::stage::Stage;
 use crate::health::throttle::rest_of;
+use crate::timing::RESTART;
 
 /// The third try after an outage begins no sooner.
 const THIRD_TRY: Millis = Millis::from_secs(30);

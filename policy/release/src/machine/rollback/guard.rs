@@ -12,6 +12,7 @@ use crate::finding::MeasureKind;
 use crate::judge::Recent;
 use crate::machine::{Cause, Context, Evidence, Origin, Phase, Release, ResumeTo, StableNow};
 use crate::samples::Sum;
+use crate::timing::MOVE_SHOWN;
 use crate::triggers::Trigger;
 use crate::triggers::relative::is_lower;
 use crate::wilson;
@@ -32,8 +33,6 @@ const TRY_INTERVAL: Millis = Millis::from_secs(5);
 const TRY_TIMEOUT: Millis = Millis::from_secs(10);
 /// A candidate that fails less than this still serves somebody, and so relieves the stable version.
 const TOTAL_OUTAGE_RATIO: f64 = 0.95;
-/// For this long after a move, the newest ticks still have requests from before it.
-const REPORT_DELAY: Millis = Millis::from_secs(2);
 
 /// What the guard reads.
 #[derive(Clone, Copy)]
@@ -298,7 +297,7 @@ impl Guard<'_> {
     fn stable_fails(self) -> bool {
         let recent = &self.context.recent;
         surely_fails(&recent.stable, MIN_RESPONSES)
-            || self.elapsed() > REPORT_DELAY && surely_fails(&recent.newest_stable, MIN_RESPONSES)
+            || self.elapsed() > MOVE_SHOWN && surely_fails(&recent.newest_stable, MIN_RESPONSES)
     }
 
     /// Whether the stable version has failed for half of the last seconds, and still does. Its restart is no reason to

@@ -8,16 +8,15 @@ use ombre_plan::share::Share;
 
 use crate::duration::{Millis, Moment};
 use crate::tick::Side;
+use crate::timing::ROUND_TRIP;
 use crate::view::ReleaseView;
 
 const USERS_PER_ENDPOINT: usize = 8;
 const MOST_ENDPOINTS: usize = 2;
 /// Bounds the memory where each user has a path of its own.
 const MOST_KNOWN: usize = 1024;
-/// Filters list their streams every five seconds.
+/// Filters list their streams every five seconds, and at once when the share changes.
 const LISTED: Millis = Millis::from_secs(6);
-/// They list them at once when the share changes.
-const SETTLING: Millis = Millis::from_secs(2);
 /// The time in which the order reaches the filters, and their clients reconnect.
 const PATIENCE: Millis = Millis::from_secs(15);
 
@@ -113,5 +112,5 @@ pub(super) fn is_late(view: ReleaseView<'_>) -> bool {
 }
 
 fn is_due(view: ReleaseView<'_>, now: Moment) -> bool {
-    is_late(view) && view.time_since_raise(now) >= SETTLING
+    is_late(view) && view.time_since_raise(now) >= ROUND_TRIP
 }

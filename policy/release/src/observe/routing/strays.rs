@@ -6,6 +6,7 @@ use ombre_plan::share::Share;
 
 use crate::duration::{Millis, Moment};
 use crate::samples::{Ending, Row};
+use crate::timing::HANG;
 
 /// A candidate that has had no request loses its share after this many misrouted ones.
 pub(super) const FEWEST_OF_ALL: f64 = 7.0;
@@ -16,9 +17,8 @@ const LIKELY: f64 = 11.0;
 /// At least this fraction of the users is assumed to use only Envoy's own routes: busy users distort request counts.
 const OWN_ROUTE_USERS: f64 = 0.25;
 /// A slow candidate looks unreached until its first request is counted. That is waited for, and where the stable version's
-/// requests leave the service too, for as long as a filter waits for a response.
+/// requests leave the service too, until one that hangs has been reported.
 const FIRST_RESPONSE: Millis = Millis::from_secs(4);
-const SLOWEST_RESPONSE: Millis = Millis::from_secs(20);
 const MOST_USERS: usize = 64;
 
 /// The requests for the candidate on one route, since the first that missed it.
@@ -115,7 +115,7 @@ impl Count {
         let leaves = own_route.map_or(0.0, |route| {
             route.elsewhere as f64 / (route.elsewhere as f64 + route.served as f64)
         });
-        let patience = own_route.map_or(FIRST_RESPONSE, |_| SLOWEST_RESPONSE);
+        let patience = own_route.map_or(FIRST_RESPONSE, |_| HANG);
         let is_early = self
             .first
             .is_none_or(|first| self.last.since(first) < patience);
