@@ -4,6 +4,7 @@
 
 mod availability;
 mod capacity;
+mod condition;
 pub(crate) mod contract;
 mod critical;
 pub mod evidence;
@@ -36,6 +37,7 @@ use crate::tick::{Side, Sides};
 use crate::view::ReleaseView;
 use availability::Availability;
 use capacity::Capacity;
+use condition::Condition;
 use contract::Contract;
 use critical::CriticalRoutes;
 use evidence::EvidenceStage;
@@ -105,6 +107,10 @@ impl Observations {
 
     pub(crate) const fn table(&self) -> &Table {
         &self.evidence.table
+    }
+
+    pub(crate) fn condition(&self, side: Side, now: Moment) -> Condition {
+        self.availability.condition(side, now)
     }
 
     /// What the checks need beside the table.

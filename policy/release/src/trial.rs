@@ -27,8 +27,9 @@ use crate::diagnose::{Diagnosis, StableUpdate, TrialStatus};
 use crate::duration::{Millis, Moment};
 use crate::finding::Count;
 use crate::machine::{Release, StepBackFor, TrialMove, TrialOrder};
-use crate::observe::{Observations, PodState, outage};
+use crate::observe::{Observations, PodState};
 use crate::samples::Row;
+use crate::tick::Side;
 use crate::timing::HANG;
 use crate::view::ReleaseView;
 use faults::Faults;
@@ -299,6 +300,6 @@ fn is_unanswered(view: ReleaseView<'_>, observed: &Observations) -> bool {
             && lost.hits == lost.trials
             && now.since(test.since) < HANG
             && view.has_deadline()
-            && !outage::is_candidate_out(observed, now)
+            && !observed.condition(Side::Candidate, now).is_out()
     })
 }

@@ -129,7 +129,7 @@ fn stranded(
         && !view.is_at_cap()
         && view.release.failed.is_none()
         && view.release.reach.routing == Routing::Follows;
-    let follows_group = is_group_stranded && !outage::is_candidate_out(observed, now);
+    let follows_group = is_group_stranded && !observed.condition(Side::Candidate, now).is_out();
     (may_rise && (follows_group || outage::stranded_on_stable(view, observed, now).is_some()))
         .then_some(Side::Stable)
 }

@@ -1,9 +1,9 @@
-//! Whether each version of a release serves its users right now.
+//! The history of both versions of a release, and the [`Condition`] that each is in.
 //!
-//! The table and the windows compare builds over minutes. This keeps only the last minute, so a version without recent
-//! requests is neither serving nor out, whatever it did before. It reads the release's own samples, which older filters,
-//! statistics and recordings have too.
+//! The table and the triggers compare builds over minutes. This looks only at the last minute. It reads the release's
+//! own samples, which older filters, statistics and recordings have too.
 
+use super::condition::{Condition, FRESH, MIN_LOST, OUT, Run, SERVING};
 use super::history::{Bucket, History, Span};
 use super::requests::Requests;
 use crate::duration::{Millis, Moment};
@@ -14,15 +14,6 @@ use crate::tick::{Side, Sides};
 use crate::timing::{EXPIRY, HANG};
 use crate::wilson;
 
-/// A run ends when its version has had no request for this long.
-const FRESH: Millis = Millis::from_secs(15);
-/// It also ends when this many of the newest requests contradict it.
-const NEWEST: u64 = 8;
-const LEAST_LOST: u64 = 5;
-const LEAST_SERVED: u64 = 3;
-/// A version serves if it loses at most this fraction of its requests, and is out if it loses more than half.
-const SERVING: f64 = 0.3;
-const OUT: f64 = 0.5;
 /// A response is as good as none at this multiple of the latency limit.
 const CRAWLING: u64 = 4;
 
@@ -38,14 +29,8 @@ pub(crate) struct Availability {
     /// Whether the service is known to answer promptly when it is well. Otherwise late and abandoned requests are not held
     /// against a version, because they may be long polls or long computations.
     is_prompt: bool,
-}
-
-/// The newest ticks in which a version has been out, or has been serving.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Run {
-    pub(crate) first: Moment,
-    pub(crate) last: Moment,
-    pub(crate) requests: Requests,
+    /// As of the newest tick.
+    conditions: Sides<Condition>,
 }
 
 impl Availability {
@@ -66,6 +51,7 @@ impl Availability {
             || Side::BOTH
                 .into_iter()
                 .any(|side| self.answers_promptly(side, now));
+        self.assess();
     }
 
     /// A version's long requests show late, unless the other version proves that there are no short ones beside them.
@@ -77,9 +63,9 @@ impl Availability {
         );
         let mut buckets = self.span(side).buckets();
         let has_lasted = buckets.any(|it| Requests::of(it).all > 0 && now.since(it.at) >= HANG);
-        let is_alone = other.unanswered() >= LEAST_LOST && other.missed().hits == other.all;
+        let is_alone = other.unanswered() >= MIN_LOST && other.missed().hits == other.all;
         let answered = own.all - own.missed().hits;
-        answered >= LEAST_LOST && own.unanswered() <= answered / 10 && (has_lasted || is_alone)
+        answered >= MIN_LOST && own.unanswered() <= answered / 10 && (has_lasted || is_alone)
     }
 
     pub(super) fn history(&self, side: Side) -> &History {
@@ -95,11 +81,13 @@ impl Availability {
     pub(super) fn begin_attempt(&mut self) {
         self.attempt = self.newest_tick();
         self.is_prompt = false;
+        self.assess();
     }
 
     /// Lets only a version's later requests count.
     pub(crate) fn begin_anew(&mut self, side: Side) {
         self.since[side] = self.newest_tick();
+        self.assess();
     }
 
     /// Whether neither version has had a request for a minute.
@@ -116,20 +104,16 @@ impl Availability {
         })
     }
 
-    /// The run in which a version has lost most of its requests, if it goes on.
-    pub(crate) fn outage(&self, side: Side, now: Moment) -> Option<Run> {
-        if self.newest(side, NEWEST).missed().ratio() <= SERVING {
-            return None;
-        }
-        let run = self.run(side, now, |it| it.hits as f64 - OUT * it.trials as f64)?;
-        let lost = run.requests.lost();
-        (lost.hits >= LEAST_LOST && lost.ratio() > OUT).then_some(run)
+    pub(super) fn condition(&self, side: Side, now: Moment) -> Condition {
+        self.conditions[side].at(now)
     }
 
     /// Whether a version has lost most of its last three requests, or of its fresh ones, however rare they are.
     pub(crate) fn has_just_failed(&self, side: Side, now: Moment) -> bool {
-        let (last, fresh) = (self.newest(side, 3), self.after(now.before(FRESH))[side]);
-        last.lost().ratio() > OUT || fresh.lost().ratio() > OUT
+        let runs = Run::growing(self.ticks(side)).map(|it| it.requests);
+        let last = runs.reduce(|fewer, more| if fewer.all < 3 { more } else { fewer });
+        let fresh = self.after(now.before(FRESH))[side];
+        last.unwrap_or_default().lost().ratio() > OUT || fresh.lost().ratio() > OUT
     }
 
     /// Whether clients have given up on most of a version's fresh requests. Those may be long polls.
@@ -138,59 +122,21 @@ impl Availability {
         fresh.abandoned > fresh.all / 2
     }
 
-    /// The run in which a version has served, if it goes on.
-    pub(crate) fn serving(&self, side: Side, now: Moment) -> Option<Run> {
-        let run = self.run(side, now, |it| SERVING * it.trials as f64 - it.hits as f64)?;
-        let has_ended =
-            run.requests.all > NEWEST && self.newest(side, NEWEST).missed().ratio() > OUT;
-        (run.requests.all >= LEAST_SERVED && !has_ended).then_some(run)
-    }
-
     /// The losses of both versions during an outage of this one, if so much evidence, in nats, shows that the other one
     /// has served at the same time. A shared fault begins and ends a little sooner at the busier version.
     pub(crate) fn one_sided(&self, side: Side, nats: f64, now: Moment) -> Option<Sides<Count>> {
-        let (outage, serving) = (self.outage(side, now)?, self.serving(side.other(), now)?);
+        let outage = self.condition(side, now).outage()?;
+        let serving = self.condition(side.other(), now).serving()?;
         let both = self.after(outage.first.max(serving.first));
         let lost = Sides::of(|side| both[side].missed());
         let (own, other) = (lost[side], lost[side.other()]);
         let is_apart = own.ratio() > OUT && other.ratio() <= SERVING;
-        (is_apart && own.hits >= LEAST_LOST && wilson::contrast(own.pair(), other.pair()) > nats)
+        (is_apart && own.hits >= MIN_LOST && wilson::contrast(own.pair(), other.pair()) > nats)
             .then_some(lost)
     }
 
-    /// The newest ticks whose missed requests have the highest positive score. That is the likeliest point of a change.
-    fn run(&self, side: Side, now: Moment, score: impl Fn(Count) -> f64) -> Option<Run> {
-        let (last, _) = self
-            .ticks(side)
-            .next()
-            .filter(|(at, _)| now.since(*at) < FRESH)?;
-        let (mut best, mut highest, mut requests) = (None, 0.0, Requests::default());
-        for (first, tick) in self.ticks(side) {
-            requests = requests + tick;
-            if score(requests.missed()) > highest {
-                (best, highest) = (
-                    Some(Run {
-                        first,
-                        last,
-                        requests,
-                    }),
-                    score(requests.missed()),
-                );
-            }
-        }
-        best
-    }
-
-    /// The fewest newest ticks with so many requests.
-    fn newest(&self, side: Side, requests: u64) -> Requests {
-        let mut sum = Requests::default();
-        for (_, tick) in self.ticks(side) {
-            if sum.all >= requests {
-                break;
-            }
-            sum = sum + tick;
-        }
-        sum
+    fn assess(&mut self) {
+        self.conditions = Sides::of(|side| Condition::of(self.ticks(side)));
     }
 
     /// The ticks in which a version had requests.
@@ -219,12 +165,6 @@ impl Availability {
     fn newest_tick(&self) -> Moment {
         let newest = self.history.candidate.newest();
         newest.map(|it| it.at).unwrap_or_default()
-    }
-}
-
-impl Run {
-    pub(crate) const fn duration(&self) -> Millis {
-        self.last.since(self.first)
     }
 }
 
@@ -285,7 +225,7 @@ mod tests {
             ("expired", &silence, &".".repeat(18), false, false),
         ] {
             let (availability, now) = after(candidate, stable);
-            let outage = availability.outage(Side::Candidate, now);
+            let outage = availability.condition(Side::Candidate, now).outage();
             let one_sided = availability.one_sided(Side::Candidate, 10.0, now);
             assert_eq!(
                 (outage.is_some(), one_sided.is_some()),

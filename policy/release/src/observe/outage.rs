@@ -3,7 +3,7 @@
 use ombre_plan::share::Share;
 
 use super::Observations;
-use super::availability::Run;
+use super::condition::Run;
 use crate::duration::{Millis, Moment};
 use crate::finding::{Check, Count, Finding, Level, Measure};
 use crate::machine::Retry;
@@ -24,23 +24,14 @@ const HEALTH_WINDOW: Millis = Millis::from_secs(5);
 
 /// Whether the stable version loses most of its requests, and the candidate does not.
 pub(crate) fn is_stable_out(observed: &Observations, now: Moment) -> bool {
-    observed.availability.outage(Side::Stable, now).is_some() && !is_candidate_out(observed, now)
-}
-
-pub(crate) fn is_candidate_out(observed: &Observations, now: Moment) -> bool {
-    observed.availability.outage(Side::Candidate, now).is_some()
+    observed.condition(Side::Stable, now).is_out()
+        && !observed.condition(Side::Candidate, now).is_out()
 }
 
 /// A stable version that loses only about half may be overloaded by the candidate, which a trial finds out.
 pub(crate) fn is_stable_surely_out(observed: &Observations, now: Moment) -> bool {
-    let outage = observed.availability.outage(Side::Stable, now);
+    let outage = observed.condition(Side::Stable, now).outage();
     is_stable_out(observed, now) && outage.is_some_and(|it| is_majority(it.requests.lost()))
-}
-
-/// Whether the stable version is out, and has lost most of its requests since this time.
-pub(crate) fn has_stable_failed_since(observed: &Observations, since: Moment) -> bool {
-    is_stable_out(observed, observed.ticked)
-        && is_majority(observed.availability.after(since).stable.lost())
 }
 
 /// Whether the stable version has been out since before the candidate's deployment, and the candidate has served all
@@ -68,7 +59,7 @@ pub(crate) fn is_stable_healthy(observed: &Observations, now: Moment) -> bool {
         .availability
         .after(now.before(HEALTH_WINDOW))
         .stable;
-    observed.availability.serving(Side::Stable, now).is_some()
+    observed.condition(Side::Stable, now).serving().is_some()
         && recent.all > 0
         && recent.lost().ratio() <= observed.judge.error_limit()
 }
@@ -103,10 +94,10 @@ pub(crate) fn suspends_pins(
     } else {
         lasting(view, observed, Side::Stable, now).is_some()
     };
-    if is_out && !is_candidate_out(observed, now) {
+    if is_out && !observed.condition(Side::Candidate, now).is_out() {
         return Some(true);
     }
-    let serving = observed.availability.serving(Side::Stable, now)?;
+    let serving = observed.condition(Side::Stable, now).serving()?;
     (serving.duration() >= RESTART && is_stable_healthy(observed, now)).then_some(false)
 }
 
@@ -119,7 +110,7 @@ pub(crate) fn lasting(
 ) -> Option<Run> {
     let settings = &view.spec.settings;
     let trigger = settings.outage?;
-    let outage = observed.availability.outage(side, now)?;
+    let outage = observed.condition(side, now).outage()?;
     let min_duration = settings
         .evidence
         .interval

@@ -82,9 +82,7 @@ impl Faults {
         now: Moment,
     ) -> bool {
         let is_too_soon = self.concluded_within(MIN_INTERVAL, now).is_some();
-        if self.current.is_empty()
-            || is_too_soon
-            || observed.availability.outage(Side::Stable, now).is_some()
+        if self.current.is_empty() || is_too_soon || observed.condition(Side::Stable, now).is_out()
         {
             return false;
         }
@@ -94,7 +92,7 @@ impl Faults {
         let age = now.since(result.at);
         match result.conclusion {
             _ if view.release.record.stalled => age >= MAX_INTERVAL,
-            _ if outage::is_candidate_out(observed, now) => age >= RESULT_LIFETIME,
+            _ if observed.condition(Side::Candidate, now).is_out() => age >= RESULT_LIFETIME,
             Conclusion::StableWorse if age >= self.backoff() => true,
             Conclusion::StableWorse | Conclusion::SharedFault => result.is_expired(view, now),
             Conclusion::CandidateFault | Conclusion::FaultEnded => age >= RESULT_LIFETIME,
@@ -213,8 +211,8 @@ impl Faults {
         observed: &Observations,
     ) {
         let at = observed.ticked;
-        let is_shared_outage =
-            conclusion == Conclusion::SharedFault && outage::is_candidate_out(observed, at);
+        let is_shared_outage = conclusion == Conclusion::SharedFault
+            && observed.condition(Side::Candidate, at).is_out();
         self.shared_outage_count = if is_shared_outage {
             self.shared_outage_count + 1
         } else {

@@ -8,7 +8,7 @@ use crate::diagnose::Diagnosis;
 use crate::duration::{Millis, Moment};
 use crate::observe::{Observations, outage};
 use crate::requests::Requests;
-use crate::tick::Sides;
+use crate::tick::{Side, Sides};
 use crate::timing::{HANG, MOVE_SHOWN, ROUND_TRIP};
 use crate::view::ReleaseView;
 
@@ -58,7 +58,8 @@ pub(crate) fn way_back(
         .stable
         .all
         > 0;
-    let has_enough = recent.stable.all >= MIN_REQUESTS || outage::is_candidate_out(observed, now);
+    let has_enough =
+        recent.stable.all >= MIN_REQUESTS || observed.condition(Side::Candidate, now).is_out();
     // A stable version that was worse before may be too small, which a few users do not show.
     let may_be_too_small = trials.faults.was_stable_worse()
         && trials.step_back().is_some_and(|it| !it.has_tried_half(now));

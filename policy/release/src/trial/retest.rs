@@ -170,7 +170,7 @@ impl Retest {
 fn is_harmful(observed: &Observations, stored: &Test) -> bool {
     let requests = requests_around(stored.since, observed);
     let was_candidate_serving = requests.candidate.harmed().ratio() < stored.before.ratio() / 2.0;
-    outage::has_stable_failed_since(observed, stored.since)
+    outage::is_stable_surely_out(observed, observed.ticked)
         && (stored.lowered_to != Some(Share::SMALLEST) || was_candidate_serving)
         || outage::is_stable_overloaded(observed, observed.ticked)
         || stored.share == Share::FULL && is_stable_worse(requests)

@@ -14,7 +14,7 @@ use crate::finding::{Count, Finding, Scope};
 use crate::observe::{Observations, outage};
 use crate::requests::Requests;
 use crate::table::Table;
-use crate::tick::Sides;
+use crate::tick::{Side, Sides};
 use crate::timing::{EXPIRY, HANG, MOVE_SHOWN};
 use crate::wilson::contrast;
 
@@ -213,7 +213,8 @@ impl StepBack {
 
     fn may_extend(&self, observed: &Observations) -> bool {
         let now = observed.ticked;
-        now.since(self.since) < self.extended_duration && outage::is_candidate_out(observed, now)
+        now.since(self.since) < self.extended_duration
+            && observed.condition(Side::Candidate, now).is_out()
     }
 
     fn compare(
