@@ -6,6 +6,7 @@
 use super::condition::{Condition, FRESH, MIN_LOST, OUT, Run, SERVING};
 use super::history::{Bucket, History, Span};
 use super::requests::Requests;
+use super::slowness::patience;
 use crate::duration::{Millis, Moment};
 use crate::finding::Count;
 use crate::samples::{Row, Sample};
@@ -43,9 +44,10 @@ impl Availability {
         now: Moment,
     ) {
         let too_late = settings.limits.latency.saturating_mul(CRAWLING);
+        let keep = EXPIRY.max(patience(settings.guards.warmup));
         for side in Side::BOTH {
             let bucket = Bucket::new(now, settings.evidence.interval, samples[side].clone());
-            self.history[side].push(bucket.with_unanswered(rows[side], too_late), EXPIRY);
+            self.history[side].push(bucket.with_unanswered(rows[side], too_late), keep);
         }
         self.is_prompt = self.is_prompt
             || Side::BOTH
@@ -92,8 +94,8 @@ impl Availability {
 
     /// Whether neither version has had a request for a minute.
     pub(crate) fn is_idle(&self) -> bool {
-        let Sides { candidate, stable } = self.attempt();
-        Requests::within(candidate) + Requests::within(stable) == Requests::default()
+        let is_idle = |side| Requests::within(self.unexpired(side)) == Requests::default();
+        Side::BOTH.into_iter().all(is_idle)
     }
 
     /// The requests of the ticks after a moment.
@@ -159,7 +161,11 @@ impl Availability {
 
     /// The ticks that say something about a version.
     fn span(&self, side: Side) -> Span<'_> {
-        self.history[side].after(self.attempt.max(self.since[side]))
+        self.unexpired(side).after(self.since[side])
+    }
+
+    fn unexpired(&self, side: Side) -> Span<'_> {
+        self.attempt()[side].after(self.newest_tick().before(EXPIRY))
     }
 
     fn newest_tick(&self) -> Moment {

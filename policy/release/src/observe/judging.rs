@@ -11,7 +11,7 @@ use crate::finding::{Check, Defect, Finding, Level, Measure, deciding};
 use crate::judge::{Assessment, Judge, Judgement, TrialSpan};
 use crate::machine::Phase;
 use crate::samples::{Row, Sample};
-use crate::slowness::{Bounds, Development};
+use crate::slowness::Bounds;
 use crate::triggers::Trigger;
 use crate::triggers::relative::Comparison;
 use crate::view::ReleaseView;
@@ -77,8 +77,10 @@ impl Observations {
         if view.has_deadline() {
             self.observe_capacity(view, &whole.candidate, rows.candidate);
         }
-        if outage::is_fix_serving(view, self, now) {
-            // Judge in this tick, because each second loses the requests of the remaining users.
+        let attempt = self.availability.attempt().candidate;
+        let stays_slow = self.slowness.assess(attempt, slowness_bounds(view), now);
+        if stays_slow || outage::is_fix_serving(view, self, now) {
+            // Judge in this tick, because each second harms more requests.
             self.judge.follow(Moment::default());
         }
         let scheduled =
@@ -151,20 +153,12 @@ impl Observations {
         let (true, Sample::Counted(counts)) = (view.has_deadline(), candidate) else {
             return;
         };
-        let bounds = Bounds {
-            stable: view.judgement.and_then(|it| it.latency?.stable),
-            limit: view.spec.settings.limits.latency,
-            warmup: view.spec.rules.guards.warmup,
-            raised: view.release.raised.unwrap_or_default(),
-        };
-        match self.slowness.observe(&counts.latency, bounds, self.ticked) {
-            Some(Development::WarmedUp) => {
-                self.evidence.table.forget_latencies();
-                self.restart_windows(view, view.release.phase.name());
-            }
-            // Judge in this tick, because each second slows more requests.
-            Some(Development::Lasting) => self.judge.follow(Moment::default()),
-            None => {}
+        if self
+            .slowness
+            .observe(&counts.latency, slowness_bounds(view), self.ticked)
+        {
+            self.evidence.table.forget_latencies();
+            self.restart_windows(view, view.release.phase.name());
         }
     }
 
@@ -321,6 +315,15 @@ pub(crate) fn add_finding(view: ReleaseView<'_>, judgement: &mut Judgement, find
         },
     });
     judgement.assess(settings.guards.idle_stable);
+}
+
+fn slowness_bounds(view: ReleaseView<'_>) -> Bounds {
+    Bounds {
+        stable: view.judgement.and_then(|it| it.latency?.stable),
+        limit: view.spec.settings.limits.latency,
+        warmup: view.spec.rules.guards.warmup,
+        raised: view.release.raised.unwrap_or_default(),
+    }
 }
 
 const fn has_fired(judgement: &Judgement) -> bool {

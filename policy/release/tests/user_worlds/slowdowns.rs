@@ -37,6 +37,15 @@ fn large_slowdown_ends_the_release_early() {
 }
 
 #[test]
+fn fivefold_slowdown_is_withdrawn_within_80_seconds() {
+    for seed in seeds(0..10) {
+        let mut run = Run::new(seed);
+        run.expect(Inconclusive, 80, |run| _ = run.timed([150, 30]));
+        assert_eq!(run.site.share(), 0.0);
+    }
+}
+
+#[test]
 fn accepted_slowdown_is_promoted() {
     for seed in seeds(0..3) {
         let mut run = Run::new(seed);
@@ -48,7 +57,9 @@ fn accepted_slowdown_is_promoted() {
 
 #[test]
 fn build_that_starts_cold_is_promoted() {
-    let curves: [fn(u64) -> u64; 4] = [
+    let curves: [fn(u64) -> u64; 6] = [
+        |second| if second < 60 { 150 } else { 30 },
+        |second| 30 + 180_u64.saturating_sub(second),
         |second| if second < 60 { 600 } else { 30 },
         |second| if second < 60 { 200 } else { 30 },
         |second| 30 + 60_u64.saturating_sub(second) * 25,
