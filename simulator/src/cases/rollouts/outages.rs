@@ -79,6 +79,14 @@ fn candidate_that_answers_404_is_not_promoted() {
 }
 
 #[test]
+fn old_outage_of_an_idle_stable_version_excuses_nothing() {
+    let mut run = start(50, &[MANUAL]);
+    run.pass(10).stable(DEAD).pass(60).command(set_weight(100));
+    run.pass(120).stable(WELL).candidate(DEAD);
+    assert!(run.until(30, |it| it.share() == 0.0).is_some(), "{run}");
+}
+
+#[test]
 fn cold_candidate_is_not_rolled_back() {
     let mut run = start(50, &["rollout: { hold: 1m }"]);
     assert_eq!(run.chill(CANDIDATE, 1200).pass(60).share(), 50.0);

@@ -6,6 +6,7 @@ use crate::evidence::Sides;
 use crate::finding::Count;
 use crate::history::History;
 use crate::samples::Sum;
+use crate::timing::EXPIRY;
 use crate::triggers::relative;
 use crate::triggers::relative::{ComparedRatios, Comparison, VersionSums};
 use crate::wilson;
@@ -53,13 +54,17 @@ impl Judge {
         let stable_span = if is_thin && !is_idle { longest } else { step };
         let by = (&self.settings.guards, &self.settings.limits);
         let compare = |stable| relative::compare(compared, by, &candidate, &stable);
-        let mut comparison = compare(sums(&self.stable, &since.stable, stable_span));
-        // One without traffic is taken for what it was, not for faultless.
-        if comparison == Comparison::Thin
-            && let Some(before) = self.memory.last.sum
-        {
-            let (same, long) = (before, before);
-            comparison = compare(VersionSums { same, long }).max(Comparison::Thin);
+        let within = |span| match compare(sums(&self.stable, &since.stable, span)) {
+            // One without traffic is taken for what it was, not for faultless.
+            Comparison::Thin if let Some(before) = self.memory.last.sum => {
+                let (same, long) = (before, before);
+                compare(VersionSums { same, long }).max(Comparison::Thin)
+            }
+            comparison => comparison,
+        };
+        let mut comparison = within(stable_span);
+        if self.has_stable_expired(at) {
+            comparison = comparison.min(within(EXPIRY));
         }
         let is_reason = matches!(comparison, Comparison::Worse | Comparison::Thin);
         if is_reason
@@ -68,6 +73,13 @@ impl Judge {
             return Comparison::NotWorse;
         }
         comparison
+    }
+
+    /// Whether the candidate alone has served users for so long that the stable version's failures are another fault.
+    fn has_stable_expired(&self, at: Moment) -> bool {
+        let [own, stable] = [&self.candidate, &self.stable].map(|it| it.last(at, EXPIRY).sum());
+        let served = own.requests.saturating_sub(own.errors);
+        stable.requests == 0 && served >= self.settings.guards.min_requests
     }
 
     /// Whether most of the stable version's newest answers failed. A fault of both seldom reaches both at once: the whole
