@@ -311,9 +311,12 @@ impl Table {
 
     /// Begins the profiles of a step. `baseline` takes the place of the stable version, if that has no users now.
     pub(crate) fn begin_step(&mut self, baseline: Option<&Profile>) {
-        for Entry { profile, .. } in self.entries.values_mut() {
+        for (scope, Entry { profile, .. }) in &mut self.entries {
             profile.candidate.counts = Counters::default();
-            profile.stable.counts = Counters::default();
+            // Beside a bot without cookies, the baseline lacks first visits. So they keep their own.
+            if baseline.is_none() || *scope != Scope::FirstVisits {
+                profile.stable.counts = Counters::default();
+            }
             if profile.candidate.shaped(|_| true) >= RARE {
                 profile.candidate.shapes.clear();
             }

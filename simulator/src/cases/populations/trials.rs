@@ -129,11 +129,12 @@ fn bot_without_cookies_hides_no_failing_first_visits() {
     };
     let newcomers = Population::new(Who::Strangers, 6.0, [WELL; 2]);
     let clients = [newcomers, crowd, bot_without_cookies(3.0)];
-    let mut run = ramp(0, &[50, 100], &clients, &[]);
-    assert!(run.until(600, |it| it.share() == 100.0).is_some());
+    let mut run = Run::new(job(0, &clients, &[]), &clients);
+    assert!(run.until(600, |it| it.share() == 100.0).is_some(), "{run}");
 
     run.clients[0].answers[CANDIDATE] = failing(1.0);
-    assert!(run.until(120, |it| it.share() == 0.0).is_some(), "{run}");
+    let has_ended = run.until(600, |it| it.is_going_home() || it.job().exit.is_some());
+    assert!(has_ended.is_some() && !run.is_going_home(), "{run}");
 }
 
 mod long {
