@@ -29,6 +29,28 @@ fn stable_version_that_hangs_gives_the_users_back() {
     assert_eq!(run.pass(45).share(), 90.0);
 }
 
+#[test]
+fn fivefold_slowdown_is_refused_unless_it_is_a_cold_start() {
+    // The servers add 30 ms of their own.
+    let [slow, usual] = [120, 0].map(taking);
+    for seed in seeds_or(0..3) {
+        let clients = [Population::new(Who::Among(3000), 20.0, [slow, usual])];
+        let begin = || {
+            let mut run = Run::new(job(seed, &clients, &[]), &clients);
+            assert!(run.until(60, |it| it.share() > 0.0).is_some());
+            run
+        };
+        let mut run = begin();
+        let took = run.until(80, |it| it.share() == 0.0);
+        assert!(took.is_some() && run.job_agrees_with(RolledBack), "{run}");
+        println!("seed {seed}: withdrawn after {took:?} s");
+
+        let mut cold = begin();
+        cold.pass(55).candidate(usual);
+        assert!(cold.job_agrees_with(Promoted), "{cold}");
+    }
+}
+
 mod long {
     use super::*;
 
