@@ -146,6 +146,10 @@ mod long {
         ] {
             let mut shop = Shop::start(compressing(SUCCESS)?, compressing(body)?).await?;
             shop.site.stop_controller()?;
+            // The manual's step for a downgrade.
+            for name in ["last-known", ".gitignore"] {
+                std::fs::remove_file(shop.site.socket().with_file_name(name))?;
+            }
             shop.site
                 .serve_program(binaries::previous_release()?)
                 .await?;
