@@ -99,7 +99,7 @@ pub fn other_changes(before: &Side<'_>, after: &Side<'_>) -> Vec<FieldChange> {
 }
 
 impl Side<'_> {
-    /// Whether filters or the controller treat a service otherwise.
+    /// Whether filters, listeners or the controller treat a service otherwise.
     fn differs(&self, other: &Self, name: &str) -> bool {
         let alone = |side: &Self| {
             let mut service = side.policy.service(name).cloned();
@@ -132,6 +132,7 @@ impl Side<'_> {
                 ),
                 degrade.map(|it| (it.settings.clone(), it.apply_urls.clone())),
                 Vec::from_iter(policy.lanes().map(|it| it.version.to_owned())),
+                Vec::from_iter(policy.route_timeouts().into_iter().cloned()),
             )
         };
         alone(self) != alone(other)

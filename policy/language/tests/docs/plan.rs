@@ -95,6 +95,12 @@ fn degrade_to_is_shown() {
 }
 
 #[test]
+fn timeout_of_a_route_is_shown() {
+    let fields = "routes: [{ name: pay, path: /pay, timeout: $ }]";
+    assert_eq!(is_value_noticed(fields, ["10s", "2m"]), Some(true));
+}
+
+#[test]
 fn edit_of_a_constrained_key_is_shown() {
     for (place, fields, values) in CONSTRAINED_KEYS {
         assert_eq!(is_value_noticed(fields, values), Some(true), "{place}");
