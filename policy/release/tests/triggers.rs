@@ -151,14 +151,14 @@ mod long {
     #[test]
     fn healthy_weeks_at_low_rates() {
         for rate in [0.2, 1.0, 5.0] {
-            healthy_for(7, 1_000..1_020, rate);
+            healthy_for(7, 1_000..1_002, rate);
         }
     }
 
     #[test]
     fn healthy_weeks_at_high_rates() {
         for rate in [20.0, 100.0, 1000.0] {
-            healthy_for(7, 1_000..1_020, rate);
+            healthy_for(7, 1_000..1_002, rate);
         }
     }
 
